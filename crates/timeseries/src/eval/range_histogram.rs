@@ -151,7 +151,7 @@ fn growth(part: &Samples, reference: i64, context: &mut Context) -> Option<Point
     let growth = (result.count > 0.0).then_some((histograms[0].count, result.count));
     let factor = match zero {
         Some(zero) => ends.factor_from_zero(part.histogram_times[0] - zero),
-        None => ends.factor(growth.filter(|_| counter)),
+        None => ends.factor::<false>(growth.filter(|_| counter)),
     };
     let seconds = if context.call.function == Function::Rate { context.call.range_ms as f64 / 1000.0 } else { 1.0 };
     result.scale(factor / seconds);

@@ -29,9 +29,9 @@ impl Ends {
     }
 
     /// Returns the extrapolation factor. A counter that starts at `first` and grew by `growth` is not extrapolated back
-    /// below zero.
+    /// below zero. `RESETS` says whether that is likely. It changes only the speed.
     #[inline]
-    pub(super) fn factor(self, counter: Option<(f64, f64)>) -> f64 {
+    pub(super) fn factor<const RESETS: bool>(self, counter: Option<(f64, f64)>) -> f64 {
         // Divisions dominate the cost of a rate. Samples nearly always reach both bounds, and this test needs no
         // division.
         let reaches = |gap: f64| gap * self.intervals < self.sampled * 1.09;
@@ -39,7 +39,9 @@ impl Ends {
             return self.factor_at_an_end(counter);
         }
         let mut to_start = self.to_start;
-        if let Some((first, growth)) = counter {
+        if let Some((first, growth)) = counter
+            && (RESETS || self.sampled * first < to_start * growth)
+        {
             // With many resets, a mispredicted branch costs more than a needless division.
             let is_zero_nearer = (growth > 0.0) & (first >= 0.0) & (self.sampled * first < to_start * growth);
             let to_zero = self.sampled * (first / growth);
@@ -89,6 +91,16 @@ pub(super) fn extrapolated(samples: &Samples, out: &mut [f64], context: &mut Con
     let counter = context.call.function != Function::Delta;
     let seconds = if context.call.function == Function::Rate { context.call.range_ms as f64 / 1000.0 } else { 1.0 };
     let has_resets = counter && find_resets(samples, context.scratch);
+    if !has_resets && samples.starts.0.is_empty() {
+        // Most series are this simple, and a loop of their own is faster.
+        return window.slide(times, |step, reference, low, high| {
+            if high - low >= 2 {
+                let growth = values[high - 1] - values[low];
+                let ends = Ends::new(&times[low..high], reference - window.before, reference);
+                out[step] = growth * (ends.factor::<false>(counter.then_some((values[low], growth))) / seconds);
+            }
+        });
+    }
     let Scratch { resets, values: lost } = &*context.scratch;
     window.slide(times, |step, reference, low, high| {
         let zero = samples.starts.inside(reference - window.before, times[low]);
@@ -103,7 +115,7 @@ pub(super) fn extrapolated(samples: &Samples, out: &mut [f64], context: &mut Con
         let ends = Ends::new(&times[low..high], reference - window.before, reference);
         out[step] = match zero {
             Some(zero) => (growth + values[low]) * (ends.factor_from_zero(times[low] - zero) / seconds),
-            None => growth * (ends.factor(counter.then_some((values[low], growth))) / seconds),
+            None => growth * (ends.factor::<true>(counter.then_some((values[low], growth))) / seconds),
         };
     });
 }
