@@ -10,14 +10,14 @@ use bonghwa_protocol::BatchId;
 use bytes::{Buf, BufMut, Bytes};
 use foldhash::fast::FixedState;
 
-/// The number of most recent batch ids to remember.
+/// How many of the most recent batch ids a partition remembers.
 const CAPACITY: usize = 32_768;
 const VERSION: u8 = 1;
 
-/// The outcome for a batch.
+/// Says whether a partition stored a batch, skipped it as a duplicate, or rejected it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BatchOutcome {
-    /// The batch is stored at the entry's position.
+    /// The batch is new, and is stored at the position of its log entry.
     Stored,
     /// The batch is already stored at this position.
     Duplicate(u64),
@@ -25,20 +25,20 @@ pub(crate) enum BatchOutcome {
     Refused,
 }
 
-/// The deduplication and seal state of a partition. Every replica keeps it.
+/// Remembers a partition's recent batch ids, and whether the partition is sealed. Every replica keeps this state.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Window {
     order: VecDeque<(BatchId, u64)>,
     positions: HashMap<BatchId, u64, FixedState>,
-    /// The last entry processed. Replaying entries up to here after a restart must change nothing.
+    /// The position of the last processed log entry. After a restart, replaying entries up to it must change nothing.
     through: u64,
-    /// For each entry, the indexes of its duplicate or rejected batches.
+    /// Maps a log position to the indexes of the batches that were skipped there, as duplicates or as rejected.
     skipped: BTreeMap<u64, Vec<u32>>,
     /// The position of the entry that sealed the partition.
     sealed: Option<u64>,
 }
 
-/// A snapshot that this build cannot read.
+/// The error for a snapshot that this release cannot read.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum WindowError {
     #[error("the partition's snapshot has version {0}, this build reads up to {VERSION}: upgrade this node")]
@@ -48,7 +48,7 @@ pub(crate) enum WindowError {
 }
 
 impl Window {
-    /// Decides and records the outcome for each batch of the entry at `position`, in order.
+    /// Decides whether each batch of a log entry is new, a duplicate or rejected, and remembers the decisions.
     pub(crate) fn take(&mut self, position: u64, names: impl Iterator<Item = Option<BatchId>>) -> Vec<BatchOutcome> {
         if position <= self.through {
             let skipped = self.skipped(position);
@@ -84,7 +84,7 @@ impl Window {
         BatchOutcome::Stored
     }
 
-    /// Returns the indexes of an applied entry's duplicate or rejected batches.
+    /// Returns which batches of a log entry were not stored, because they were duplicates or were rejected.
     pub(crate) fn skipped(&self, position: u64) -> &[u32] {
         self.skipped.get(&position).map_or(&[], Vec::as_slice)
     }
@@ -98,12 +98,12 @@ impl Window {
         self.sealed
     }
 
-    /// Forgets the skipped batches up to the watermark, since those entries are not read again.
+    /// Forgets which batches were skipped in flushed log entries, because those entries are never read again.
     pub(crate) fn trim(&mut self, watermark: u64) {
         self.skipped = self.skipped.split_off(&(watermark + 1));
     }
 
-    /// Encodes the state together with a watermark.
+    /// Serializes the deduplication window and the watermark for a Raft snapshot.
     pub(crate) fn encode(&self, watermark: u64) -> Bytes {
         let mut out = Vec::with_capacity(48 + self.order.len() * 24);
         out.put_u8(VERSION);

@@ -29,7 +29,7 @@ pub(crate) struct Flusher {
     pub store: BlockStore,
     pub meta: Arc<dyn MetaClient>,
     pub write: WriteOptions,
-    /// One flush at a time sorts and encodes, so that memory and CPU stay bounded.
+    /// Lets only one flush at a time sort and encode rows, to limit the use of memory and CPU.
     pub encoding: tokio::sync::Semaphore,
 }
 
@@ -132,7 +132,8 @@ impl Flusher {
     }
 }
 
-/// Flushes by size and age, and releases flushed entries, until the partition is dropped.
+/// Runs until the partition is dropped. Flushes the head when it is too large or too old, and frees the memory of
+/// flushed entries.
 pub(crate) async fn flush_loop(
     partition: std::sync::Weak<Partition>,
     flusher: Arc<Flusher>,

@@ -1,9 +1,8 @@
-//! The content of a log entry: either the batches of one group commit, each with its tenant and name (batch id), or a
-//! marker that seals the partition.
+//! The binary format of a log entry. An entry holds either batches or a marker that seals the partition.
 //!
-//! Version 2: `version u8, kind u8`; kind 0 is followed by batches: `name 16 bytes (zeros: none),
-//! tenant length u16, tenant, batch length u32, batch`; kind 1 (sealed) by nothing. Version 1 had
-//! no kind and no names: `version u8`, then batches without their first 16 bytes.
+//! Version 2 begins with `version u8, kind u8`. Kind 1 is the seal marker, and has no more bytes. Kind 0 is followed by
+//! batches, each as `id 16 bytes, tenant length u16, tenant, batch length u32, batch`. An id of zeros means that the
+//! batch has no id. Version 1 has the same format without the kind and without the ids.
 
 use bonghwa_model::TenantId;
 use bonghwa_protocol::BatchId;
@@ -14,7 +13,7 @@ const BATCHES: u8 = 0;
 const SEAL: u8 = 1;
 const NO_NAME: [u8; 16] = [0; 16];
 
-/// Why an entry could not be read.
+/// The error for a log entry that cannot be decoded.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub(crate) enum FrameError {
     #[error("log entry has version {0}, this build reads up to {VERSION}: upgrade this node")]
@@ -34,7 +33,7 @@ impl FrameError {
     }
 }
 
-/// One batch of an entry.
+/// One encoded batch in a log entry, with its tenant and its id.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Framed {
     pub id: Option<BatchId>,
@@ -42,7 +41,7 @@ pub(crate) struct Framed {
     pub batch: Bytes,
 }
 
-/// The content of an entry.
+/// A log entry holds either batches or a marker that seals the partition.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Frame {
     Batches(Vec<Framed>),
@@ -75,7 +74,7 @@ pub(crate) fn seal() -> Bytes {
     Bytes::from_static(&[VERSION, SEAL])
 }
 
-/// Reads an entry; the batches share its memory and are not decoded.
+/// Splits a log entry into its batches, without copying or decoding them.
 pub(crate) fn decode(entry: &Bytes) -> Result<Frame, FrameError> {
     let (named, mut at) = match (entry.first(), entry.get(1)) {
         (None, _) => return Err(FrameError::Truncated("its version")),

@@ -34,7 +34,8 @@ use known::{Generation, Known};
 /// A batch and its tenant.
 pub(crate) type Rows = (TenantId, Arc<Batch>);
 
-/// The decoded form of a log entry and its memory reservation, kept with the entry on the appending node.
+/// Holds the decoded batches of a log entry, and the memory reserved for them. Only the node that appends the entry has
+/// this data.
 pub(crate) struct Staged {
     names: Vec<Option<BatchId>>,
     rows: Vec<Rows>,
@@ -47,7 +48,7 @@ impl Staged {
     }
 }
 
-/// Whether the head holds the entries after the watermark.
+/// Says whether the head holds none, some or all of the unflushed log entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mode {
     /// The head is empty, because another node leads.
@@ -58,10 +59,10 @@ pub(crate) enum Mode {
     Leading,
 }
 
-/// Why a tail cannot be read.
+/// The error for a query that cannot read the unflushed rows of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TailError {
-    /// The entries after this watermark are no longer all kept. The caller needs a newer catalog.
+    /// The query needs rows that were flushed and removed from memory. It must retry with a newer catalog.
     Stale,
     /// The head is not fully loaded. Wait, or ask the leader.
     NotLoaded,
@@ -72,23 +73,23 @@ struct Entry {
     arrived: Instant,
     kept: Vec<Kept>,
     bytes: usize,
-    /// This entry's samples may refer to labels in earlier entries, back to this log position.
+    /// The position of the oldest log entry that may hold labels for this entry's samples.
     needs: u64,
 }
 
 struct State {
     mode: Mode,
-    /// Incremented when a mode change empties the head. Rows decoded in an earlier epoch are discarded.
+    /// Counts how often a change of leadership has emptied the head. Rows decoded before such a change are discarded.
     epoch: u64,
     /// The entries in log order. Flushed entries stay for a while, for queries that use an older catalog.
     entries: VecDeque<Entry>,
-    /// The lowest watermark that a query may use. Once the head is loaded, `entries` holds everything after it.
+    /// A loaded head holds all entries after this log position. A query with an older watermark cannot be answered.
     kept_from: u64,
     /// Entries up to this position are flushed and committed to the catalog.
     watermark: u64,
     /// The position of the last applied entry.
     applied: u64,
-    /// The position of the oldest entry whose labels new samples may reuse.
+    /// New samples may reuse the labels stored at this log position or later.
     told_since: u64,
     /// On the leader, all entries up to this position are in `entries`.
     visible: u64,
@@ -97,7 +98,7 @@ struct State {
     covered: u64,
     /// The memory that the entries after the watermark use, in bytes.
     unflushed_bytes: usize,
-    /// When the watermark advanced, and to which position. It decides when flushed entries are released.
+    /// The time and log position of each recent flush. The times decide when flushed entries are removed from memory.
     flushed: VecDeque<(Instant, u64)>,
     window: Window,
     /// The error for an entry that a newer release wrote and this build cannot read.
@@ -120,11 +121,11 @@ pub(crate) struct Head {
     known: Mutex<Known>,
 }
 
-/// A tenant's rows after a log position.
+/// The rows that one tenant wrote within a range of log positions.
 struct TailRows {
-    /// Rows up to this position have been released.
+    /// Rows up to this log position are no longer in memory.
     after: u64,
-    /// Rows up to this position are included.
+    /// The last log position whose rows are included.
     through: u64,
     pieces: Vec<(u64, Piece)>,
 }
@@ -215,7 +216,7 @@ impl Head {
         self.memory.sub(bytes);
     }
 
-    /// Forgets the known series, so that new entries store their labels again.
+    /// Forgets which series have labels in the head, so that new entries store their labels again.
     fn forget_series(&self, state: &mut State) {
         state.told_since = state.entries.back().map_or(0, |last| last.position).max(state.watermark) + 1;
         self.forget_known();
@@ -271,8 +272,9 @@ impl Head {
         }
     }
 
-    /// Returns the oldest unflushed entries, up to roughly `about` bytes, or `None` if there are none. A range without
-    /// rows ends at the entry that sealed the partition. Later entries store their labels again.
+    /// Selects the oldest unflushed entries for a flush, up to roughly `about` bytes. Returns `None` if there is
+    /// nothing to flush. A seal marker is flushed even if there are no rows. After this call, new entries store their
+    /// series labels again.
     pub(crate) fn flush_range(&self, about: usize) -> Option<FlushRange> {
         let mut state = self.state.lock();
         let range = self.range(&state, about)?;
@@ -337,13 +339,14 @@ impl Head {
             }
             Mode::Following => state.kept_from = to,
         }
-        // Another leader flushed entries that hold labels. They will be released, so stop referring to them.
+        // Another leader flushed entries that hold series labels. These entries will leave memory, so new samples must
+        // not refer to them.
         if to >= state.told_since {
             self.forget_series(&mut state);
         }
     }
 
-    /// Forgets flushed entries: those flushed before `before`, or all of them if memory is short.
+    /// Frees the entries that were flushed before the given time. With `None`, it frees flushed entries of any age.
     pub(crate) fn release(&self, before: Option<Instant>) {
         let mut state = self.state.lock();
         let upto = match before {
@@ -410,12 +413,13 @@ impl Head {
         Ok(TailRows { after: state.kept_from, through: state.visible, pieces })
     }
 
-    /// Inserts an entry's rows. Uses the prepared thin batches if the labels that they refer to may still be reused.
+    /// Adds the rows of a log entry to the head. Samples are stored without labels if they can still reuse the labels
+    /// of an earlier entry.
     fn insert(&self, state: &mut State, position: u64, rows: Vec<Rows>, (generation, thin): (Generation, Vec<Kept>)) {
         let kept: Vec<Kept> = match generation == state.generation() {
             true => thin,
-            // The thin batches refer to labels that a flush has made unavailable for reuse. Store the full batches
-            // instead.
+            // After a flush, the labels of earlier entries cannot be reused. So store these batches with their own
+            // labels.
             false => rows.into_iter().map(|(tenant, batch)| (tenant, batch.into())).collect(),
         };
         let needs = match kept.iter().any(|(_, piece)| matches!(piece, Piece::Thin(_))) {
@@ -428,7 +432,7 @@ impl Head {
         state.entries.push_back(Entry { position, arrived: seam::now(), kept, bytes, needs });
     }
 
-    /// Decodes an entry's frame. Logs an unreadable entry and returns `None`.
+    /// Parses a log entry. If that fails, it logs the error and returns `None`.
     fn read(&self, position: u64, bytes: &Bytes) -> Option<Frame> {
         frame::decode(bytes).map_err(|error| self.unreadable(position, &error, error.is_newer())).ok()
     }
@@ -474,7 +478,7 @@ fn answer(position: u64, fates: &[BatchOutcome]) -> Bytes {
 impl Head {
     fn apply_entry(&self, position: u64, payload: &Payload) -> Bytes {
         let staged = payload.decoded.as_ref().and_then(|d| d.downcast_ref::<Staged>());
-        // The reservation is released at the end, after the head has counted the memory itself.
+        // Keep the memory reserved until this function returns. By then the head has counted the memory as its own.
         let _reserved = staged.map(|s| std::mem::take(&mut *s.reserved.lock()));
         let frame = match staged {
             Some(_) => None,
@@ -532,8 +536,8 @@ impl StateMachine for Head {
         Ok(Snapshot { position, data: state.window.encode(state.watermark) })
     }
 
-    /// Restores the head from a snapshot. Only the watermark inside the snapshot matches the catalog, because
-    /// `position` may also cover Raft's internal entries.
+    /// Restores the head from a Raft snapshot. It takes the watermark from the snapshot's data. `position` may be ahead
+    /// of the catalog, because it also counts Raft's internal entries.
     fn restore(&self, position: u64, data: Bytes) -> Result<(), bonghwa_replog::BoxError> {
         let (window, watermark) = Window::decode(data)?;
         let mut state = self.state.lock();

@@ -56,12 +56,12 @@ impl Hosting {
         &self.flusher
     }
 
-    /// Returns whether no other node keeps the partition.
+    /// Returns whether this node has the only replica of the partition.
     pub(crate) fn is_alone(&self, name: &str) -> bool {
         self.shared.view.current().partition(name).is_none_or(|p| p.replicas.len() == 1)
     }
 
-    /// Resolves when a log fails permanently.
+    /// Waits until the log of any partition fails permanently, and returns the error.
     pub(crate) async fn failed(&self) -> IngesterError {
         let mut failure = self.failure.subscribe();
         // The channel cannot close, because `self` owns the sender.

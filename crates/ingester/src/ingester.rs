@@ -23,8 +23,8 @@ use crate::partition::{Partition, Shared, check_signal};
 use crate::storage::BlockStore;
 use crate::{IngesterError, IngesterOptions};
 
-/// The maximum number of samples per row group in a flush. Encoding needs about 100 bytes per sample, which is more
-/// than the head uses.
+/// The maximum number of samples per row group in a flush. It limits memory: a sample needs about 100 bytes while it is
+/// encoded, which is more than it needs in the head.
 const FLUSH_SAMPLES: usize = 1 << 18;
 
 /// The ingester of a node.
@@ -79,12 +79,12 @@ impl Ingester {
         self.hosting.close().await;
     }
 
-    /// Resolves when a partition's log fails permanently. The process must then exit, and a restart replays the log.
+    /// Waits until a partition's log fails permanently. The process must then exit, and a restart replays the log.
     pub async fn failed(&self) -> IngesterError {
         self.hosting.failed().await
     }
 
-    /// Returns the partitions that are open here, as this node sees them.
+    /// Returns the status of each partition that is open on this node.
     pub fn partitions(&self) -> Vec<v1::PartitionStatus> {
         let status = |p: Arc<Partition>| v1::PartitionStatus {
             partition: p.name.clone(),

@@ -1,8 +1,8 @@
 //! The ingester: hosts partitions, keeps the heads of those it leads, serves
 //! their tails and flushes them into blocks.
 //!
-//! A partition's life: `hosting::keep` opens it when the catalog names this node, `lifecycle::live` loads
-//! the head when this node leads and seals, flushes and removes it when the catalog says so.
+//! `hosting::keep` opens a partition when the catalog assigns it to this node. `lifecycle::live` loads its head when
+//! this node becomes the leader. It also flushes and removes a partition that the catalog marks as sealed.
 //!
 //! The write path: [`IngesterClient::append`](bonghwa_protocol::IngesterClient::append) ->
 //! `partition::Partition::append` -> `frame::encode` -> `replog::Group::append`
@@ -26,7 +26,7 @@ pub use ingester::Ingester;
 pub use options::IngesterOptions;
 pub use storage::BlockStore;
 
-/// Why an ingester could not start or work.
+/// An error that occurs while an ingester starts or runs.
 #[derive(Debug, thiserror::Error)]
 pub enum IngesterError {
     /// The replicated log failed.
@@ -34,7 +34,7 @@ pub enum IngesterError {
     Log {
         /// The partition's name.
         partition: String,
-        /// The log's error.
+        /// The error that the replicated log returned.
         source: bonghwa_replog::Error,
     },
     /// The log has an entry from a newer release. This build cannot read the entry, and would lose it.
@@ -45,13 +45,13 @@ pub enum IngesterError {
         /// A description of the unreadable entry.
         message: String,
     },
-    /// An open log failed permanently.
+    /// A partition's log failed permanently after it was opened.
     #[error(transparent)]
     Failed(std::sync::Arc<IngesterError>),
     /// A call to meta failed.
     #[error("meta: {0}")]
     Meta(#[from] bonghwa_protocol::RpcError),
-    /// Meta answered with a rejection.
+    /// The meta service rejected a command.
     #[error("meta refused {command}: {message}")]
     Rejected {
         /// The name of the rejected command.

@@ -15,17 +15,17 @@ use bonghwa_protocol::{MetaClient, RpcError};
 use crate::head::Mode;
 use crate::partition::{Partition, Shared};
 
-/// How often a partition checks its state without a notification, to retry failed steps.
+/// How often a partition checks its state and retries failed steps, even if nothing has changed.
 const TICK: Duration = Duration::from_millis(500);
-/// The minimum time before leadership returns to the partition's home node. A home node that keeps failing must not
-/// interrupt writes every time.
+/// The minimum time before leadership returns to the partition's preferred node (its home). Without this delay, a node
+/// that keeps failing would keep interrupting writes.
 const AWAY_FROM_HOME: Duration = Duration::from_secs(5);
 /// The maximum number of bytes per read while a head is loaded from the log.
 const LOAD_BYTES: usize = 4 << 20;
 /// How long loading pauses when memory is short, or when the log's last entry is still being applied.
 const LOAD_PAUSE: Duration = Duration::from_millis(5);
 
-/// Drives a partition until it is dropped.
+/// Reacts to changes of the catalog and of leadership, until the partition is dropped.
 pub(crate) async fn live(partition: Weak<Partition>, shared: Shared, meta: Arc<dyn MetaClient>) {
     let mut versions = shared.view.versions();
     let mut flushed_since: Option<Instant> = None;
@@ -132,7 +132,7 @@ async fn go_home(partition: &Partition, shared: &Shared, known: &v1::Partition, 
     }
 }
 
-/// Records in the catalog whether this node's disk is full, so that leadership avoids the node.
+/// Records in the catalog whether this node's disk is full, so that other nodes are preferred as leaders.
 async fn report_disk(partition: &Partition, shared: &Shared, meta: &dyn MetaClient) {
     let (node, is_full) = (partition.group.node(), partition.group.disk_is_full());
     if shared.view.current().has_full_disk(node) != is_full {
@@ -156,7 +156,8 @@ async fn trim(partition: &Partition, watermark: u64) {
     }
 }
 
-/// Runs on the leader. Activates a new partition, and seals, flushes and removes one that the catalog marks as sealed.
+/// Moves a partition to its next state, on the leader. A new partition is activated. A partition that the catalog marks
+/// as sealed stops accepting writes, is flushed, and is then removed.
 async fn advance(
     partition: &Partition,
     shared: &Shared,

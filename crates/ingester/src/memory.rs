@@ -33,8 +33,8 @@ impl HeadMemory {
     }
 }
 
-/// Reserves a batch's memory from admission until the head counts it or the batch is dropped, even if the writer has
-/// stopped waiting.
+/// The memory reserved for an accepted batch. It stays reserved until the batch is in the head or is dropped, even if
+/// the writer has stopped waiting.
 pub(crate) struct Reservation {
     memory: Arc<HeadMemory>,
     bytes: usize,

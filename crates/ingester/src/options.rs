@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// When heads are flushed, and how much they may hold.
+/// Options that decide when an ingester flushes, and how much memory it may use.
 #[derive(Clone, Debug)]
 pub struct IngesterOptions {
     /// A partition is flushed when its head holds this many bytes in memory.

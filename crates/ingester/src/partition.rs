@@ -17,9 +17,11 @@ use crate::{IngesterError, IngesterOptions, frame, metrics};
 
 /// The retry delay suggested to rejected writers.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// One partition may use 1/n of the head memory, so that a flood of one signal leaves room for the others.
+/// The memory limit of all heads is divided by this number to get the limit of one partition. A flood of one signal
+/// then leaves memory for the other signals.
 const PARTITION_SHARE: usize = 2;
-/// Flushed entries are kept for the grace period only while the heads use less than 1/n of their memory limit.
+/// Flushed entries stay in memory for the grace period only while the heads use less than their memory limit divided by
+/// this number.
 const ROOMY: usize = 4;
 
 struct Pending {
@@ -38,7 +40,7 @@ pub(crate) struct Partition {
     pub group: Arc<Group>,
     /// Notified when the head exceeds its flush size.
     pub flush_wanted: Arc<Notify>,
-    /// Changes when a new leader's head is loaded, and when it is dropped.
+    /// Tells waiting tasks whether this node, as the leader, has finished loading the head.
     pub loaded: watch::Sender<bool>,
     /// Allows one flush at a time, because the catalog would reject a second flush of the same range.
     pub flushing: tokio::sync::Mutex<()>,
@@ -78,7 +80,7 @@ impl Partition {
             options,
             queue,
         });
-        // The task ends when the partition, and with it the sender, is dropped.
+        // The task ends when the partition is dropped, because that closes the channel.
         seam::spawn(commit_loop(Arc::downgrade(&partition), pending)).detach();
         partition
     }
@@ -128,7 +130,7 @@ impl Partition {
         Ok(position)
     }
 
-    /// Resolves when the log fails permanently. Does not keep the partition alive.
+    /// Waits until the log fails permanently. Waiting does not keep the partition alive.
     pub(crate) fn failure(&self) -> impl Future<Output = IngesterError> + use<> {
         let (partition, group) = (self.name.clone(), self.group.clone());
         async move { IngesterError::Log { partition, source: group.failed().await } }
@@ -141,8 +143,8 @@ impl Partition {
         self.read_applied(read).await
     }
 
-    /// Reads the head up to a position that a leader has already returned to the query. If this node has just become
-    /// leader, it may still have to apply that position.
+    /// Reads the head up to a log position that the query got in an earlier response. A new leader may first have to
+    /// apply the log up to that position.
     pub(crate) async fn read_through<T>(
         &self,
         through: u64,
@@ -194,7 +196,7 @@ impl Partition {
         self.head.mode() != Mode::Following
     }
 
-    /// Writes into the log that the partition takes no more batches.
+    /// Appends a seal marker to the log. After that, the partition rejects new batches.
     pub(crate) async fn seal(&self) -> Result<(), bonghwa_replog::Error> {
         self.group.append(Payload::new(frame::seal())).await.map(drop)
     }
@@ -204,8 +206,8 @@ impl Partition {
         self.options.flush_bytes
     }
 
-    /// Releases flushed entries after their grace period, or at once unless the node's heads are nearly empty. Queries
-    /// that still need them restart with a newer catalog.
+    /// Frees flushed entries after their grace period. Frees them at once if the node's heads use over a quarter of
+    /// their memory limit. Queries that still need them restart with a newer catalog.
     pub(crate) fn release_flushed(&self) {
         let roomy = self.memory.used() <= self.options.head_bytes / ROOMY;
         self.head.release(if roomy { seam::now().checked_sub(self.options.grace) } else { None });
@@ -230,7 +232,7 @@ async fn commit_loop(partition: std::sync::Weak<Partition>, mut pending: mpsc::R
         let mut batches: Vec<Pending> = Vec::new();
         let (mut bytes, mut next) = (0, Some(first));
         while let Some(batch) = next {
-            // Skip the batches of writers that gave up. They got no response, so their retry must not create a
+            // Skip a batch whose writer has stopped waiting. The writer may send it again, which could create a
             // duplicate.
             if !batch.done.is_closed() {
                 bytes += frame::size(&batch.tenant, &batch.bytes);

@@ -10,8 +10,8 @@ use object_store::{ObjectStore, ObjectStoreExt};
 
 use crate::IngesterError;
 
-/// An object store, with its path if it is a local directory. `object_store` does not sync local files. This type does,
-/// because the log is trimmed after a successful write.
+/// Stores blocks durably. The `object_store` crate does not fsync local files, so this type does. That is necessary
+/// because the log is trimmed after a block is written.
 #[derive(Clone)]
 pub struct BlockStore {
     /// The underlying object store.
@@ -21,7 +21,7 @@ pub struct BlockStore {
 }
 
 impl BlockStore {
-    /// Deletes an unused object. A failure only leaves an orphan.
+    /// Deletes an unused object. If that fails, the object only wastes space.
     pub(crate) async fn delete(&self, path: &str) {
         if let Err(error) = self.store.delete(&Path::from(path)).await {
             tracing::warn!(path, %error, "an object that is not in the catalog stays behind");

@@ -25,7 +25,7 @@ const SERVICES: usize = 300;
 /// After this many seconds, the number of partitions per service is stable.
 const SETTLED: u64 = 180;
 
-/// CPU-seconds per million items, bytes per item, and cores per idle partition.
+/// The measured costs: CPU-seconds per million items, bytes per item, and cores per idle partition.
 struct Costs {
     leader: f64,
     follower: f64,

@@ -1,5 +1,5 @@
-//! The hash ring, with 128 points per partition, and the walk that finds a key's shard set. Shuffle sharding decides
-//! which partitions a tenant may use.
+//! A consistent hash ring with 128 points per partition. It finds the partitions that a service writes to. Shuffle
+//! sharding decides which partitions a tenant may use.
 
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
@@ -13,25 +13,25 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 /// The number of ring points per partition. With 128, the partitions' loads differ by about a tenth at most.
 pub const VIRTUAL_NODES: usize = 128;
 
-/// Returns the ring key of a tenant's service. Stable across processes and releases: distributors of both versions run
-/// side by side during an upgrade.
+/// Hashes a tenant and a service to a position on the ring. The hash must never change, because old and new
+/// distributors run side by side during an upgrade.
 pub fn key(tenant: &TenantId, service: &str) -> u64 {
     xxh3_64_with_seed(service.as_bytes(), xxh3_64(tenant.as_str().as_bytes()))
 }
 
-/// One signal's ring over the names of its active partitions. Immutable: a change
-/// of the partitions makes a new ring.
+/// The consistent hash ring of one signal's active partitions. It is immutable: when the partitions change, the caller
+/// builds a new ring.
 #[derive(Clone, Debug)]
 pub struct Ring {
     members: Vec<Member>,
     points: HashRing<Point>,
-    /// The index of the partition that owns each point, in ring order.
+    /// Lists the points of the ring in order. Each item is the index of the partition that owns the point.
     order: Vec<u32>,
-    /// The index of each virtual node in `order`, stored at `member * VIRTUAL_NODES + replica`.
+    /// Maps a point of the ring to its index in `order`. Point `n` of partition `p` is at `p * VIRTUAL_NODES + n`.
     position: Vec<u32>,
 }
 
-/// The zone and node of a partition's home ingester.
+/// Identifies the ingester that should lead a partition, and that ingester's zone.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Place {
     /// The zone, or empty if the cluster has no zones.
@@ -47,7 +47,7 @@ pub(crate) struct Member {
     pub(crate) place: Place,
 }
 
-/// A virtual node. Its ring position depends only on the partition's name, not on the other partitions.
+/// One of a partition's points on the hash ring (a virtual node). Other partitions do not affect its position.
 #[derive(Clone, Copy, Debug)]
 struct Point {
     member: u32,
@@ -63,13 +63,13 @@ impl Hash for Point {
 }
 
 impl Ring {
-    /// Creates a ring whose partitions all have the same zone and home node. Order and duplicates do not matter.
+    /// Creates a ring from partition names, without zones or ingesters. Order and duplicate names do not matter.
     pub fn new<'a>(partitions: impl IntoIterator<Item = &'a str>) -> Self {
         Self::placed(partitions.into_iter().map(|name| (name, Place::default())))
     }
 
-    /// Creates a ring of partitions, each with its zone and home node, which only shuffle sharding uses. Order does not
-    /// matter. If a name is repeated, only one of its entries is used.
+    /// Creates a ring from partition names, each with its zone and ingester. Only shuffle sharding uses the zone and
+    /// ingester. Order does not matter. If a name is repeated, only one of its entries is used.
     pub fn placed<'a>(partitions: impl IntoIterator<Item = (&'a str, Place)>) -> Self {
         let mut placed: Vec<(&str, Place)> = partitions.into_iter().collect();
         placed.sort_by_key(|(name, _)| *name);
@@ -116,7 +116,7 @@ impl Ring {
         self.members.iter().map(|m| (&*m.name, &m.place))
     }
 
-    /// Returns the `size` partitions that a tenant may write to. A size of 0, or at least the ring's size, selects all.
+    /// Selects the `size` partitions that a tenant may write to. Selects all if `size` is 0 or the ring has too few.
     pub fn of_tenant(&self, tenant: &TenantId, size: usize) -> TenantRing<'_> {
         let members = (size > 0 && size < self.len()).then(|| shuffle::members(&self.members, tenant, size));
         TenantRing { ring: self, size: members.as_ref().map_or(self.len(), |_| size), members }
@@ -128,7 +128,7 @@ impl Ring {
         self.walk(key, width.clamp(1, self.len().max(1)), |_| true)
     }
 
-    /// Finds the first `width` distinct partitions whose index `wanted` accepts.
+    /// Walks along the ring from the key, and collects the first `width` distinct partitions that pass the filter.
     pub(crate) fn walk(&self, key: u64, width: usize, wanted: impl Fn(usize) -> bool) -> ShardSet {
         let mut members: Vec<Member> = Vec::with_capacity(width);
         if let Some(first) = self.points.get(&key) {
@@ -154,7 +154,7 @@ impl Point {
     }
 }
 
-/// The partitions that one key's items are spread over.
+/// The partitions that one service of a tenant writes to.
 #[derive(Clone, Debug)]
 pub struct ShardSet {
     members: Vec<Member>,
@@ -170,7 +170,7 @@ impl ShardSet {
         }
     }
 
-    /// Returns the partitions, nearest on the ring first.
+    /// Returns the service's partitions in ring order, starting at the service's hash.
     pub fn partitions(&self) -> impl Iterator<Item = &Arc<str>> {
         self.members.iter().map(|m| &m.name)
     }
@@ -180,7 +180,7 @@ impl ShardSet {
         self.members.len()
     }
 
-    /// Returns whether the ring was empty.
+    /// Returns whether the set has no partitions. That happens only if the ring is empty.
     pub fn is_empty(&self) -> bool {
         self.members.is_empty()
     }
@@ -230,7 +230,7 @@ mod tests {
         assert!(keys(500).all(|k| set(&a, k, 2) == set(&b, k, 2)));
     }
 
-    /// The placement must not change, because different releases must agree on it.
+    /// A service must map to the same partitions in every release, because releases run side by side during an upgrade.
     #[test]
     fn placement_is_pinned() {
         let ring = ring(&names(8));

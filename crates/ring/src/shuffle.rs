@@ -1,10 +1,9 @@
-//! A tenant's shuffle shard: the few partitions that it may write to. Shards are chosen independently and overlap
+//! Shuffle sharding limits each tenant to a few partitions, called its shard. The shards of different tenants overlap
 //! little, so a flood from one tenant affects few others.
 //!
-//! The partitions are ranked differently for each tenant. The ranking goes round-robin over the zones, and over the
-//! ingesters in each zone. An ingester's partitions are sorted by random weight, highest first. The shard consists of
-//! the highest-ranked partitions. Adding or removing a partition shifts the later ones by one turn, so at most one
-//! member of a shard changes.
+//! Each tenant has its own ranking of all partitions, and its shard is the top of that ranking. The ranking goes
+//! round-robin over the zones, and over the ingesters in each zone. An ingester's partitions are sorted by a
+//! pseudo-random weight, highest first. Adding or removing a partition changes at most one member of a shard.
 //!
 //! When a partition is replaced, the next partition of the same ingester takes its rank. A tenant's old data stays
 //! where it is, so queries ask all leaders.
@@ -36,7 +35,7 @@ impl TenantRing<'_> {
         self.size == 0
     }
 
-    /// Like [`Ring::shard_set`] on a ring with only the tenant's partitions.
+    /// Selects the partitions for a service as [`Ring::shard_set`] does, but only among those that the tenant may use.
     pub fn shard_set(&self, key: u64, width: usize) -> ShardSet {
         match &self.members {
             None => self.ring.shard_set(key, width),
@@ -66,10 +65,10 @@ pub(crate) fn members(ring: &[Member], tenant: &TenantId, size: usize) -> Vec<bo
     marked
 }
 
-/// A partition's weight and index.
+/// The pseudo-random weight that ranks a partition for a tenant, and the partition's index in the ring.
 type Drawn = (u64, usize);
 
-/// Interleaves the groups round-robin, in the order of their weights.
+/// Merges lists of partitions by taking one from each list in turn. The list with the lowest weight goes first.
 fn in_turns(groups: impl Iterator<Item = (u64, Vec<Drawn>)>) -> Vec<Drawn> {
     let mut groups: Vec<(u64, Vec<Drawn>)> = groups.collect();
     groups.sort_unstable();
@@ -91,8 +90,7 @@ mod tests {
         TenantId::new(&format!("tenant-{n}")).unwrap()
     }
 
-    /// Returns the name, zone and ingester of `each` partitions per ingester. Ingesters are assigned to zones
-    /// round-robin.
+    /// Builds the partitions of a test cluster, `each` per ingester. Ingesters are assigned to zones round-robin.
     fn partitions(ingesters: usize, each: usize, zones: usize) -> Vec<(String, Place)> {
         let place = |n: usize| Place { zone: format!("zone-{}", n / each % zones), ingester: (n / each) as u64 };
         (0..ingesters * each).map(|n| (format!("logs-{n:04}"), place(n))).collect()
@@ -134,8 +132,8 @@ mod tests {
         );
     }
 
-    /// A service must get the same partitions as on a ring that contains only its tenant's shuffle shard. This must
-    /// hold for any number of partitions per service.
+    /// Limiting a ring to a tenant's partitions must route services exactly like a new ring built from those
+    /// partitions. This must hold for any number of partitions per service.
     #[test]
     fn widths_stay_inside_the_shard() {
         let all = partitions(16, 4, 1);
@@ -162,7 +160,7 @@ mod tests {
         assert_eq!(used.len(), 4);
     }
 
-    /// With 64 partitions, two tenants with 4 each have 0.25 in common on average, and almost never all.
+    /// Two tenants that each use 4 of 64 partitions share 0.25 partitions on average. They almost never share all 4.
     #[test]
     fn two_tenants_share_little() {
         for all in [partitions(64, 1, 1), partitions(16, 4, 1), partitions(64, 1, 4)] {

@@ -1,5 +1,5 @@
-//! Decides a service's width: the number of partitions that it is spread over. The width is 1 until the service sends
-//! more than one partition should take.
+//! Decides how many partitions a service writes to. This number is the service's width. It starts at 1, and grows when
+//! the service sends too much for one partition.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -7,16 +7,16 @@ use std::time::Duration;
 /// Options that decide when a service is spread over more or fewer partitions.
 #[derive(Clone, Copy, Debug)]
 pub struct ShardWidthOptions {
-    /// The target bytes per second from one service to one partition, as seen by this distributor. With several
+    /// How many bytes per second this distributor should send to one partition for one service. With several
     /// distributors behind a load balancer, divide the total target by their number.
     pub target_rate: f64,
     /// A service gets fewer partitions only if each remaining partition would get at most this fraction of the target
     /// rate. Must be in (0, 1). A value below 1 keeps the number of partitions from oscillating.
     pub shrink_at: f64,
-    /// Time in which an old measurement loses half of its weight.
+    /// The half-life of the moving average that estimates a service's rate.
     pub half_life: Duration,
-    /// The maximum number of tracked services. Above it, the quietest quarter is evicted. Those services start again
-    /// with one partition.
+    /// The maximum number of tracked services. Above it, the 25 % of services with the lowest rates are forgotten. They
+    /// start again with one partition.
     pub max_keys: usize,
 }
 
@@ -41,20 +41,21 @@ pub struct ShardWidth {
 
 #[derive(Clone, Copy, Debug)]
 struct Service {
-    /// Bytes per second at `at`, an exponentially weighted average.
+    /// The service's rate at its last update, in bytes per second. It is an exponentially weighted average.
     rate: f64,
     at: Duration,
     width: usize,
 }
 
 impl ShardWidth {
-    /// Creates an empty tracker.
+    /// Creates a rate tracker that knows no services yet.
     pub fn new(options: ShardWidthOptions) -> Self {
         ShardWidth { options, services: HashMap::new() }
     }
 
-    /// Records `bytes` from a service and returns how many partitions it should use, from 1 to `partitions` (1 if that
-    /// is 0). `now` counts from any fixed instant. If it goes backwards, the elapsed time counts as zero.
+    /// Records that a service sent `bytes`, and returns how many partitions it should use. The result is limited to
+    /// `partitions`, but is at least 1. `now` is the time since any fixed instant. If `now` goes backwards, the elapsed
+    /// time counts as zero.
     pub fn observe(&mut self, key: u64, bytes: u64, now: Duration, partitions: usize) -> usize {
         if self.services.len() >= self.options.max_keys && !self.services.contains_key(&key) {
             self.forget_quiet(now);

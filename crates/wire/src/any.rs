@@ -10,7 +10,8 @@ use crate::fault::{Fault, Result};
 use crate::schema::{any_value, array_value, key_value, kvlist};
 use crate::{AttributeLimits, DecodeOptions};
 
-/// One value, not yet interpreted. If several fields are set, the last one wins.
+/// An OTLP `AnyValue` whose strings, arrays and maps are still raw bytes. If the message sets several fields, the last
+/// one wins.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Any<'a> {
     Null,
@@ -72,7 +73,7 @@ fn any_slow(bytes: &[u8]) -> Result<Any<'_>> {
     Ok(value)
 }
 
-/// Reads a KeyValue message: the key's bytes, not yet checked, and the value.
+/// Reads a `KeyValue` message, and returns its key and value. The key is not yet validated as UTF-8.
 #[inline(always)]
 pub(crate) fn pair(bytes: &[u8]) -> Result<(&[u8], Any<'_>)> {
     // Fast path for the usual encoding: the key comes before the value, and both are shorter than 128 bytes.
@@ -109,7 +110,7 @@ pub(crate) fn named(fault: Box<Fault>, key: &[u8]) -> Box<Fault> {
     fault.under(format!("[{key:?}]"))
 }
 
-/// Converts a value to an owned one. `depth` is the number of arrays and maps around it.
+/// Copies a value out of the request. `depth` is the number of arrays and maps that enclose the value.
 pub(crate) fn owned(value: Any<'_>, depth: usize, options: &DecodeOptions) -> Result<Value> {
     Ok(match value {
         Any::Null => Value::Null,
@@ -157,16 +158,16 @@ pub(crate) fn owned(value: Any<'_>, depth: usize, options: &DecodeOptions) -> Re
 /// Collects key-value pairs as owned values. For a duplicate key, the last value wins.
 #[derive(Default)]
 pub(crate) struct Entries {
-    /// The pairs, in the order of each key's first appearance.
+    /// The key-value pairs, in the order in which their keys first appeared.
     pub list: Vec<(String, Value)>,
     places: HashMap<String, usize, foldhash::fast::RandomState>,
 }
 
 impl Entries {
-    /// From this size on, a hash map is faster than a linear search.
+    /// The number of keys at which a hash map becomes faster than a linear search.
     const FEW: usize = 16;
 
-    /// Adds a KeyValue message.
+    /// Decodes a `KeyValue` message, and adds it to the collected pairs.
     pub fn add(&mut self, bytes: &[u8], depth: usize, options: &DecodeOptions) -> Result<()> {
         let (key, value) = pair(bytes)?;
         let value = owned(value, depth, options).map_err(|f| named(f, key))?;
@@ -188,7 +189,7 @@ impl Entries {
         self.list[..few].iter().position(|(k, _)| k == key).or_else(|| self.places.get(key).copied())
     }
 
-    /// Adds an attribute of a resource, scope or the like, within the limits of `options`.
+    /// Adds an attribute, for example of a resource or scope. Fails if it exceeds the attribute limits.
     pub fn add_attribute(&mut self, bytes: &[u8], options: &DecodeOptions) -> Result<()> {
         let (key, value) = pair(bytes)?;
         let limits = &options.attributes;

@@ -18,16 +18,16 @@ pub enum Encoding {
     Gzip,
     /// The body uses Zstandard. It may have several frames.
     Zstd,
-    /// zlib, which HTTP calls deflate.
+    /// The body uses zlib, which HTTP calls deflate.
     Deflate,
-    /// LZ4 frames.
+    /// The body uses the LZ4 frame format.
     Lz4,
-    /// Snappy, framed or as one block. The Collector's version decides which it sends.
+    /// The body uses Snappy, in the framed or the block format. Different Collector versions send different formats.
     Snappy,
 }
 
 impl Encoding {
-    /// Reads a Content-Encoding header; empty means identity.
+    /// Parses a Content-Encoding header. An empty header means no compression.
     pub fn parse(header: &str) -> Result<Encoding, WireError> {
         match header.trim().to_ascii_lowercase().as_str() {
             "" | "identity" | "none" => Ok(Encoding::Identity),
@@ -40,7 +40,7 @@ impl Encoding {
         }
     }
 
-    /// Returns the name in Content-Encoding.
+    /// Returns the value of the Content-Encoding header for this compression.
     pub fn as_str(self) -> &'static str {
         match self {
             Encoding::Identity => "identity",

@@ -5,9 +5,9 @@ use crate::WireError;
 /// The two encodings of OTLP/HTTP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// Binary protobuf.
+    /// The body is binary protobuf.
     Protobuf,
-    /// OTLP's JSON.
+    /// The body uses OTLP's JSON encoding.
     Json,
 }
 

@@ -4,7 +4,7 @@ use crate::decoded::Reason;
 use crate::fault::{Fault, Result};
 use crate::schema::Message;
 
-/// The unread part of a message. It tracks the current field for error messages.
+/// Reads a protobuf message field by field. It remembers the current field for error messages.
 pub(crate) struct Cursor<'a> {
     rest: &'a [u8],
     tag: u32,
@@ -18,7 +18,7 @@ impl<'a> Cursor<'a> {
         Cursor { rest: bytes, tag: 0, message }
     }
 
-    /// Returns whether fields follow.
+    /// Returns whether the message has unread fields.
     #[inline(always)]
     pub fn more(&self) -> bool {
         !self.rest.is_empty()
@@ -103,7 +103,7 @@ impl<'a> Cursor<'a> {
         self.fixed64().map(f64::from_bits)
     }
 
-    /// Reads an open enum. A number above `last` is unknown to OTLP and reads as 0.
+    /// Reads a protobuf enum. Returns 0 for an unknown value, which is any number above `last`.
     #[inline(always)]
     pub fn enumeration(&mut self, last: u8) -> Result<u8> {
         let number = self.varint()?;
@@ -164,7 +164,7 @@ impl<'a> Cursor<'a> {
     pub fn skip(&mut self) -> Result<()> {
         if let Some(field) = self.message.field(self.tag >> 3) {
             let (found, expected) = (self.tag & 7, field.kind.wire());
-            // A list of numbers may be packed. Readers accept both forms, so skipping must too.
+            // Protobuf allows a list of numbers to be packed or unpacked, so accept both wire types.
             let is_packed = field.repeated && found == 2;
             if found != expected && !is_packed {
                 return Err(self.malformed(format!(
@@ -229,7 +229,7 @@ pub(crate) fn not_utf8(bytes: &[u8]) -> Box<Fault> {
     Fault::rejected(Reason::InvalidUtf8, "", text)
 }
 
-/// Returns the first bytes in hex, for a message.
+/// Formats bytes as hex for an error message. Long input is truncated.
 pub(crate) fn shown_hex(bytes: &[u8]) -> String {
     match bytes.len() {
         0..=20 => hex::encode(bytes),

@@ -10,9 +10,9 @@ use crate::fault::{Fault, FaultKind};
 pub struct Decoded {
     /// The valid records.
     pub batch: Batch,
-    /// Rejected log records, metric points or spans.
+    /// The number of rejected log records, metric points or spans.
     pub rejected: u64,
-    /// The rejections by reason, in order of first appearance.
+    /// The rejections, grouped by reason. The reasons are in the order in which they first occurred.
     pub reasons: Vec<Rejection>,
     /// The number of attribute values that were cut to [`crate::AttributeLimits::value_bytes`].
     pub cut_values: u64,
@@ -20,23 +20,23 @@ pub struct Decoded {
     pub dropped_ids: u64,
 }
 
-/// Records rejected for one reason.
+/// Counts the records of a request that were rejected for the same reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rejection {
     /// Why the records were rejected.
     pub reason: Reason,
     /// The number of rejected records.
     pub count: u64,
-    /// The error message for the first such record: field, value and remedy.
+    /// The error message for the first rejected record. It names the field, its value and a fix.
     pub message: String,
 }
 
 /// Why a record was rejected. The set is fixed, so it can be used as a metric label.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Reason {
-    /// A trace or span id of the wrong length, or missing where one is needed.
+    /// A trace or span id has the wrong length, or a required id is missing.
     InvalidId,
-    /// Text that is not UTF-8.
+    /// A string is not valid UTF-8.
     InvalidUtf8,
     /// A required timestamp is 0, or a timestamp is out of range.
     InvalidTimestamp,
@@ -48,29 +48,29 @@ pub enum Reason {
     TooManyAttributes,
     /// The request has too many distinct attribute keys.
     TooManyKeys,
-    /// An attribute key that is too long.
+    /// An attribute key is too long.
     KeyTooLong,
-    /// An attribute value that is too long and can't be cut.
+    /// An attribute value is too long, and cannot be truncated.
     ValueTooLong,
-    /// A log body that is too long.
+    /// A log body is too long.
     LineTooLong,
-    /// A value nested too deep.
+    /// A value has too many levels of nested arrays or maps.
     TooDeep,
-    /// A metric without a name.
+    /// A metric has no name.
     MissingName,
-    /// A metric whose name is empty after translation for PromQL.
+    /// A metric's name becomes empty when it is translated to a Prometheus name.
     InvalidName,
-    /// A sum or histogram without an aggregation temporality.
+    /// A sum or histogram does not say whether it is delta or cumulative.
     InvalidTemporality,
-    /// A point without a value.
+    /// A metric point has no value.
     MissingValue,
-    /// A histogram, exponential histogram or summary that contradicts itself.
+    /// The fields of a histogram, exponential histogram or summary are inconsistent.
     InvalidDistribution,
-    /// A label without a name, an invalid label reference, or the label that is reserved for heartbeats.
+    /// A label has no name, refers to a missing symbol, or is reserved for Bonghwa's heartbeats.
     InvalidLabel,
     /// Two labels have the same name.
     DuplicateLabel,
-    /// A new series over the tenant's series limit.
+    /// A new series would exceed the tenant's series limit.
     TooManySeries,
 }
 
@@ -102,8 +102,8 @@ impl Reason {
 }
 
 impl Decoded {
-    /// Counts records whose timestamp looks like seconds, milliseconds or microseconds (after 2001) instead of
-    /// nanoseconds.
+    /// Counts the records whose timestamp seems to have the wrong unit. A time after 2001 in seconds, milliseconds or
+    /// microseconds falls in January 1970 when it is read as nanoseconds.
     pub fn in_1970(&self) -> u64 {
         self.batch.times().iter().filter(|time| (1_000_000_000..2_678_400_000_000_000).contains(*time)).count() as u64
     }
@@ -158,7 +158,7 @@ pub(crate) struct Tally {
 }
 
 impl Tally {
-    /// Counts a rejection of `count` records. Any other fault is returned as an error.
+    /// Counts `count` records as rejected. If the error affects the whole request, it returns the error instead.
     #[cold]
     pub fn reject(&mut self, fault: Box<Fault>, count: u64) -> crate::fault::Result<()> {
         let FaultKind::Rejected(reason) = fault.kind else {

@@ -1,5 +1,6 @@
-//! Metrics derived from traces. [`Counters`] holds the counters and histograms of one key. [`rows`] writes them as
-//! Prometheus series, using the mapping in [`bonghwa_model::prometheus`].
+//! Shared code for the metrics that are derived from spans. Spans are grouped by a key, such as an operation or a pair
+//! of services. [`Counters`] holds the counters and histograms of one group. [`rows`] writes them as Prometheus series,
+//! using the mapping in [`bonghwa_model::prometheus`].
 
 use std::hash::Hash;
 
@@ -12,33 +13,33 @@ use bonghwa_model::spans::SpanBatch;
 
 use crate::series;
 
-/// The label that names the counting node. Each node counts the spans that it received.
+/// The label that says which node counted the spans. Each node counts only the spans that it received.
 pub const INSTANCE: &str = "__metrics_gen_instance";
 
-/// The counters of one key.
+/// The counters and histograms of one group of spans, such as an operation or a pair of services.
 pub trait Counters: Send + 'static {
-    /// The key that the counts are grouped by.
+    /// Identifies a group of spans that are counted together.
     type Key: Clone + Ord + Hash + Send + Sync + 'static;
-    /// The name of these metrics in logs. Stored names are derived from it, so never change it.
+    /// The name of this set of metrics in log messages. Stored batch ids are derived from it, so never change it.
     const WHAT: &'static str;
-    /// The series names, indexed by metric number. A histogram's `_bucket`, `_sum` and `_count` are adjacent.
+    /// The names of the metrics that are written. A histogram's `_bucket`, `_sum` and `_count` must be adjacent.
     const METRICS: &'static [&'static str];
-    /// The maximum number of series per key.
+    /// The maximum number of series that one group of spans produces.
     const SERIES: usize;
 
-    /// Returns the metadata of the series.
+    /// Returns the type, help text and unit of each metric.
     fn metadata() -> Vec<Metadata>;
 
     /// How many calls or requests were counted.
     fn calls(&self) -> u64;
 
-    /// Adds newer counts.
+    /// Adds the counts of more recent spans to these counters.
     fn add(&mut self, more: &Self);
 
     /// Clears the exemplars after they were written.
     fn forget_exemplars(&mut self);
 
-    /// Writes the key's series. It must call [`Series::of`] first.
+    /// Writes the counters as series. An implementation must first set their labels with [`Series::of`].
     fn write(&self, key: &Self::Key, series: &mut Series<'_>);
 }
 
@@ -50,7 +51,7 @@ pub(crate) struct Bounds<const N: usize> {
     pub seconds: [&'static str; N],
 }
 
-/// An example span for a bucket.
+/// A span that serves as the exemplar of a histogram bucket.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Exemplar {
     /// When the span ended, in Unix nanoseconds.
@@ -78,7 +79,7 @@ pub(crate) struct Histogram<const N: usize> {
     pub nanos: u128,
     /// The number of spans in each bucket.
     pub buckets: [u64; N],
-    /// For each bucket, the newest span since the last write. It becomes the bucket's exemplar.
+    /// The exemplar of each bucket: the newest span that fell into it since the metrics were last written.
     pub exemplars: [Option<Exemplar>; N],
 }
 
@@ -115,21 +116,22 @@ impl<const N: usize> Histogram<N> {
     }
 }
 
-/// A key whose samples are to be written.
+/// The current counters of one group of spans, ready to be written as samples.
 pub struct KeySnapshot<'a, C: Counters> {
-    /// The key that the counts are grouped by.
+    /// Identifies the group of spans, for example an operation.
     pub key: &'a C::Key,
-    /// The key's counts so far.
+    /// The totals since counting began.
     pub counts: &'a C,
     /// When counting began, in Unix nanoseconds.
     pub since: i64,
-    /// The time of an initial zero sample, in Unix nanoseconds. It makes the first counts show as an increase.
+    /// If set, a zero sample is written at this time (Unix nanoseconds), so that queries see the first counts as an
+    /// increase.
     pub zero: Option<i64>,
-    /// Whether the key's series end, because it has been idle for too long.
+    /// Whether to end the series, because no matching span has arrived for too long.
     pub ends: bool,
 }
 
-/// Converts the counts to rows with the given time (Unix nanoseconds).
+/// Converts span counters to metric samples with the given timestamp, in Unix nanoseconds.
 pub fn rows<'a, C: Counters>(
     told: impl IntoIterator<Item = KeySnapshot<'a, C>>,
     instance: &str,
@@ -145,13 +147,13 @@ pub fn rows<'a, C: Counters>(
     series.batch
 }
 
-/// A label: its key's number, its value in the arena, and its contribution to the series hash.
+/// Holds the index of a label's name in the batch, the location of its value, and its hash.
 type Label = (u32, Ref, u128);
 
-/// Writes series, one key at a time.
+/// Writes span counters into a metric batch, one group of spans at a time.
 pub struct Series<'a> {
     batch: MetricBatch,
-    /// The hash of each metric.
+    /// The hash of each metric, from which the series hashes are computed.
     metrics: Vec<u128>,
     instance: &'a str,
     time: i64,
@@ -161,7 +163,7 @@ pub struct Series<'a> {
     resource: u32,
     /// The labels, sorted by name.
     labels: Vec<Label>,
-    /// The position of `le` among the labels.
+    /// The position of the bucket label `le` in the sorted list of labels.
     le: usize,
 }
 
@@ -194,12 +196,12 @@ impl<'a> Series<'a> {
         }
     }
 
-    /// Writes a counter series for the metric with this number.
+    /// Writes a counter series. `metric` is an index into `Counters::METRICS`.
     pub(crate) fn counter(&mut self, metric: usize, value: f64) {
         self.row(metric, None, value, None);
     }
 
-    /// Writes a histogram's series. `metric` is the number of its `_bucket` metric.
+    /// Writes a histogram's series. `metric` is the index of its `_bucket` name in `Counters::METRICS`.
     pub(crate) fn histogram<const N: usize>(&mut self, metric: usize, bounds: &Bounds<N>, told: &Histogram<N>) {
         let mut sum = 0;
         for (at, (spans, exemplar)) in told.buckets.iter().zip(&told.exemplars).enumerate() {

@@ -1,4 +1,4 @@
-//! Points of histograms, exponential histograms and summaries.
+//! Decodes the OTLP data points of histograms, exponential histograms and summaries.
 
 use bonghwa_model::json;
 use bonghwa_model::metrics::{MetricRow, PointKind};
@@ -113,7 +113,7 @@ pub(crate) fn exponential<'a>(sink: &mut MetricSink<'a>, bytes: &'a [u8], walk: 
             _ => c.skip()?,
         }
     }
-    // Reject a scale that queries cannot read.
+    // Reject a histogram whose buckets are wider than queries support.
     if scale < COARSEST_SCHEMA {
         let text = format!("is {scale}, coarser than {COARSEST_SCHEMA}: send a larger scale");
         return Err(Fault::rejected(Reason::InvalidDistribution, "scale", text));
@@ -275,7 +275,7 @@ pub(crate) fn write_list<T>(out: &mut Vec<u8>, items: &[T], mut write: impl FnMu
     out.push(b']');
 }
 
-/// Writes the minimum and maximum, if present, and closes the object.
+/// Writes a histogram's minimum and maximum, if present, and closes the JSON object.
 fn write_range(out: &mut Vec<u8>, min: Option<f64>, max: Option<f64>) {
     for (name, value) in [("min", min), ("max", max)] {
         if let Some(value) = value {

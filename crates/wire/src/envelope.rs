@@ -12,7 +12,7 @@ use crate::resource::Senders;
 use crate::rows::Rows;
 use crate::schema::{self, Message};
 
-// All signals use the same field numbers in their envelopes. `tests::numbers` checks this.
+// Logs, metrics and traces use the same field numbers in their outer messages. `tests::numbers` checks this.
 const RESOURCE_RECORDS: u32 = schema::logs_request::resource_logs;
 const RESOURCE: u32 = schema::resource_logs::resource;
 const SCOPE_RECORDS: u32 = schema::resource_logs::scope_logs;
@@ -44,7 +44,7 @@ static TRACES: Envelope = Envelope {
 };
 
 impl Envelope {
-    /// Returns the envelope of a signal.
+    /// Returns the protobuf message types that enclose the records of this signal.
     pub fn of(signal: Signal) -> &'static Envelope {
         match signal {
             Signal::Logs => &LOGS,
@@ -53,7 +53,7 @@ impl Envelope {
         }
     }
 
-    /// Returns the request message.
+    /// Returns the protobuf message type of the whole request.
     pub fn request(&self) -> &'static Message {
         self.request
     }
@@ -65,10 +65,10 @@ impl Envelope {
 
 /// A batch builder that receives each record of a request as a byte slice.
 pub(crate) trait Sink<'a> {
-    /// The signal whose requests this sink reads.
+    /// Says whether this builder reads logs, metrics or traces.
     const SIGNAL: Signal;
 
-    /// Returns the parts of the batch that all records share.
+    /// Returns the batch's attribute columns, and the data that its records share.
     fn parts(&mut self) -> (&mut Attributes, &mut Common);
 
     /// Reserves space for about `records` records.
@@ -86,7 +86,7 @@ pub(crate) trait Sink<'a> {
     }
 }
 
-/// The state of a walk over one request.
+/// The decoder's state while it reads one OTLP request.
 pub(crate) struct Walk<'a> {
     pub options: &'a DecodeOptions,
     pub rows: Rows<'a>,
@@ -98,7 +98,7 @@ pub(crate) struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
-    /// Creates the state for a new request.
+    /// Creates the decoder's state for a new request.
     pub fn new(signal: Signal, options: &'a DecodeOptions, strict: bool) -> Self {
         let rows = Rows::new(options, signal, strict);
         Walk {
@@ -112,7 +112,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Prepends the current record's path to the fault's path.
+    /// Adds the location of the current record to the field path of a decoding error.
     #[cold]
     pub fn in_record(&self, fault: Box<Fault>) -> Box<Fault> {
         let envelope = self.envelope;
@@ -135,7 +135,7 @@ impl<'a> Walk<'a> {
         fault.under(format!("{}[{}]", Envelope::name(self.envelope.request, RESOURCE_RECORDS), self.place[0]))
     }
 
-    /// Decodes a request into the sink.
+    /// Decodes a request, and passes each record to the batch builder.
     pub fn request<S: Sink<'a>>(&mut self, bytes: &'a [u8], sink: &mut S) -> Result<()> {
         let mut c = Cursor::new(bytes, self.envelope.request);
         while c.more() {
@@ -291,7 +291,7 @@ pub(crate) fn check_text(common: &Common, options: &DecodeOptions) -> Result<()>
     Ok(())
 }
 
-/// The range of times that records may have.
+/// The earliest and latest timestamps that are accepted for a record.
 #[derive(Clone, Copy)]
 pub(crate) struct Times {
     now: i64,
@@ -308,7 +308,7 @@ impl Times {
         Times { now: options.now_ns, max_future: options.max_future_ns, earliest, latest }
     }
 
-    /// Checks a record's time, which may be 0.
+    /// Checks that a record's timestamp is neither too old nor too far in the future. 0 gets no special treatment.
     #[inline(always)]
     pub fn check(&self, nanos: u64, field: &str) -> Result<i64> {
         if (self.earliest..=self.latest).contains(&nanos) {
@@ -347,7 +347,7 @@ impl Times {
     }
 }
 
-/// Converts a time without checking it against the clock.
+/// Converts a timestamp to a signed integer, without comparing it with the current time.
 #[inline(always)]
 pub(crate) fn any_time(nanos: u64, field: &str) -> Result<i64> {
     i64::try_from(nanos).map_err(|_| out_of_range(nanos, field))

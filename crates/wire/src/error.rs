@@ -1,9 +1,9 @@
-//! Why a whole request was refused, with the status that HTTP and gRPC callers get.
+//! Errors that reject a whole request, and their HTTP and gRPC status codes.
 
 /// Why a whole request was refused. Retrying the same bytes cannot succeed.
 #[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
 pub enum WireError {
-    /// The bytes are not a valid protobuf message of this kind.
+    /// The body is not a valid protobuf message of the expected type.
     #[error("{path} {detail} (byte {offset} of the request): send the whole message, encoded as protobuf")]
     Malformed {
         /// The path of the invalid field within the request.
@@ -18,7 +18,7 @@ pub enum WireError {
     Json {
         /// The path of the invalid field. `$` is the request itself.
         path: String,
-        /// What is wrong, with line and column.
+        /// The description of the JSON error, with its line and column.
         detail: String,
     },
     /// The text is not a Loki push request.
@@ -29,7 +29,7 @@ pub enum WireError {
     /// The request exceeds a size limit.
     #[error("{what} is over the limit of {limit}: send smaller batches, or raise {setting}")]
     TooLarge {
-        /// The quantity that exceeds the limit.
+        /// Describes which part of the request is too large.
         what: String,
         /// The value of the exceeded limit.
         limit: usize,
@@ -39,7 +39,7 @@ pub enum WireError {
     /// The body does not decompress.
     #[error("the body is not valid {encoding}: {detail}: compress it as Content-Encoding says, or send it as it is")]
     Compression {
-        /// The compression, as Content-Encoding names it.
+        /// The name of the compression, as in the Content-Encoding header.
         encoding: &'static str,
         /// The decompressor's error message.
         detail: String,
@@ -50,7 +50,7 @@ pub enum WireError {
     /// The Content-Type is not supported.
     #[error("Content-Type {0:?} is not supported: use application/x-protobuf or application/json")]
     UnsupportedMediaType(String),
-    /// The Content-Type names no remote write message.
+    /// The Content-Type does not match any supported version of remote write.
     #[error(
         "Content-Type {0:?} is not supported: use application/x-protobuf, with proto=prometheus.WriteRequest \
          or proto=io.prometheus.write.v2.Request"
@@ -58,13 +58,13 @@ pub enum WireError {
     UnsupportedMessage(String),
 }
 
-/// The gRPC status codes that requests end with.
+/// The gRPC status codes for rejected requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum GrpcCode {
     /// The gRPC code `INVALID_ARGUMENT`.
     InvalidArgument = 3,
-    /// RESOURCE_EXHAUSTED. It has no RetryInfo, so the client must not retry.
+    /// The gRPC code `RESOURCE_EXHAUSTED`. It is sent without `RetryInfo`, so the client must not retry.
     ResourceExhausted = 8,
     /// The gRPC code `UNIMPLEMENTED`.
     Unimplemented = 12,

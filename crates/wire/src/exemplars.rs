@@ -1,4 +1,4 @@
-//! Exemplars of metric points, as the JSON text that the model documents.
+//! Converts the exemplars of OTLP metric points to JSON. The `model` crate documents the format.
 
 use bonghwa_model::batch::Common;
 use bonghwa_model::json;
@@ -11,7 +11,7 @@ use crate::envelope::{any_time, check_text};
 use crate::fault::Result;
 use crate::schema::{Message, exemplar};
 
-/// Writes a point's exemplars, which are the fields with this tag, as a JSON array.
+/// Writes a metric point's exemplars as a JSON array. `tag` is the protobuf tag of the exemplar field.
 #[inline(never)]
 pub(crate) fn write(
     fields: &[u8],

@@ -1,4 +1,5 @@
-//! Heartbeats of the instances that sent a request, by the mapping of [`bonghwa_model::heartbeat`].
+//! Adds heartbeats: rows that record that a service instance sent metrics. [`bonghwa_model::heartbeat`] defines their
+//! format.
 
 use bonghwa_model::batch::{Batch, Resource};
 use bonghwa_model::heartbeat::{METRIC, SOURCE, SOURCE_LABEL, metric, scope};
@@ -51,7 +52,7 @@ pub fn add(batch: &mut Batch, arrival: i64, max_age: i64) {
     batch.metrics.push(metric);
 }
 
-/// Returns whether a resource names its service explicitly.
+/// Returns whether a resource has a `service.name` that is neither empty nor `unknown_service`.
 fn is_named(resource: &Resource) -> bool {
     let names = |(key, value): &(String, Value)| {
         key == "service.name" && matches!(value, Value::Str(name) if !name.is_empty() && name != UNKNOWN_SERVICE)
@@ -59,7 +60,7 @@ fn is_named(resource: &Resource) -> bool {
     resource.attributes.iter().any(names)
 }
 
-/// Returns whether any translation strategy could turn this name into the heartbeat metric's name.
+/// Returns whether this OTLP metric name could become `up`, the heartbeat metric, when it is translated for PromQL.
 #[inline]
 pub(crate) fn may_be_called_so(name: &[u8]) -> bool {
     let is_letter = |byte: &u8| byte.is_ascii_alphanumeric();
@@ -70,7 +71,7 @@ pub(crate) fn may_be_called_so(name: &[u8]) -> bool {
     !name[start + METRIC.len()..].iter().any(is_letter)
 }
 
-/// Rejects a point that has the heartbeat label. Called for metrics named like the heartbeat metric.
+/// Rejects a point that has the label reserved for heartbeats. Called only for metrics whose name may become `up`.
 #[cold]
 pub(crate) fn check<'k>(mut keys: impl Iterator<Item = &'k str>) -> Result<()> {
     match keys.any(|key| label_name(key, Strategy::default()) == SOURCE_LABEL) {
@@ -152,7 +153,7 @@ mod tests {
         }
         assert_eq!(beats.iter().map(|(resource, _)| *resource).collect::<Vec<_>>(), [0, 3]);
         assert_ne!(beats[0].1, beats[1].1);
-        // The batch survives encoding, and a later identical request gives the same series.
+        // The batch must be unchanged after encoding and decoding. A later identical request must give the same series.
         assert!(codec::decode(&codec::encode(&sent)).is_ok_and(|stored| stored == sent));
         let mut later = batch(&[(&b, Some(0))]);
         add(&mut later, (ARRIVAL + 60) * SECOND, 3_600 * SECOND);

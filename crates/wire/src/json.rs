@@ -1,8 +1,10 @@
 //! Converts OTLP's JSON to protobuf while parsing it, without building a JSON tree.
 //!
-//! Accepted beyond the specification: field names as the .proto file spells them, names of
-//! enum numbers, unpadded and URL-safe base64, `null` for what is missing. The spec's own
-//! rules: hex ids in any case, 64-bit integers as numbers or texts, unknown fields ignored.
+//! As OTLP specifies, hex ids may be in upper or lower case, and 64-bit integers may be numbers or strings. Unknown
+//! fields are ignored.
+//!
+//! The parser also accepts field names from the .proto file, enum names, unpadded or URL-safe base64, and `null` for a
+//! missing field.
 
 use std::fmt;
 
@@ -21,7 +23,8 @@ const BASE64_URL: GeneralPurpose = GeneralPurpose::new(&base64::alphabet::URL_SA
 
 /// Converts a JSON request to protobuf.
 ///
-/// Values are truncated one level below `max_depth`. The protobuf decoder then rejects only the affected record.
+/// A value that is nested too deeply is cut off one level beyond `max_depth`. The protobuf decoder then rejects only
+/// the record with that value.
 pub(crate) fn to_protobuf(request: &'static Message, text: &[u8], max_depth: usize) -> Result<Vec<u8>, WireError> {
     let out = Vec::with_capacity(text.len() / 2);
     let mut writer = Writer { out, path: Vec::new(), depth: 0, max_depth };
@@ -92,7 +95,7 @@ impl Writer {
     }
 }
 
-/// Reads an object as the fields of a message.
+/// Converts a JSON object to the fields of a protobuf message.
 struct Content<'w> {
     writer: &'w mut Writer,
     message: &'static Message,
@@ -131,7 +134,7 @@ impl<'de> Visitor<'de> for Content<'_> {
     }
 }
 
-/// Reads a key as a field of the message.
+/// Looks up the protobuf field that a JSON key names.
 struct Key(&'static Message);
 
 impl<'de> DeserializeSeed<'de> for Key {
@@ -154,7 +157,7 @@ impl<'de> Visitor<'de> for Key {
     }
 }
 
-/// Reads an array as a repeated field.
+/// Converts a JSON array to a repeated protobuf field.
 struct List<'w> {
     writer: &'w mut Writer,
     field: &'static Field,
@@ -192,7 +195,7 @@ impl<'de> Visitor<'de> for List<'_> {
     }
 }
 
-/// Reads one value of a field.
+/// Converts one JSON value to a protobuf field.
 struct One<'w> {
     writer: &'w mut Writer,
     field: &'static Field,
@@ -221,7 +224,7 @@ impl<'de> DeserializeSeed<'de> for One<'_> {
     }
 }
 
-/// A JSON number, or a text that holds one.
+/// A number that was sent as a JSON number or as a JSON string.
 #[derive(Clone, Copy)]
 enum Number {
     Integer(i128),
@@ -323,7 +326,7 @@ impl<'de> Visitor<'de> for One<'_> {
         self.writer.tag(self.field);
         let start = self.writer.out.len();
         Content { writer: &mut *self.writer, message }.visit_map(map)?;
-        // The length is known now. Insert it before the content.
+        // The nested message is complete, so insert its length prefix before it.
         let end = self.writer.out.len();
         put_varint(&mut self.writer.out, (end - start) as u64);
         let length = self.writer.out.len() - end;

@@ -50,10 +50,10 @@ use bonghwa_model::spans::SpanBatch;
 use envelope::{Sink, Walk};
 use metrics::MetricSink;
 
-/// Decodes an OTLP request (`ExportLogsServiceRequest` and its siblings) in protobuf.
+/// Decodes an OTLP protobuf request of logs, metrics or traces.
 ///
-/// Records that break a rule or a limit are dropped and counted. Invalid protobuf, or a request over a per-request
-/// limit, is an error.
+/// Records that break a rule or a limit are dropped and counted. The whole request fails if it is invalid protobuf, or
+/// if it exceeds a per-request limit.
 pub fn decode(signal: Signal, bytes: &[u8], options: &DecodeOptions) -> Result<Decoded, WireError> {
     match signal {
         Signal::Logs => walk::<LogBatch>(bytes, options, Batch::Logs),
@@ -72,7 +72,7 @@ pub fn decode_json(signal: Signal, text: &[u8], options: &DecodeOptions) -> Resu
     decode(signal, &bytes, options)
 }
 
-/// Decodes an OTLP request in the format that its Content-Type says.
+/// Decodes an OTLP request as protobuf or JSON, according to its Content-Type.
 pub fn decode_as(format: Format, signal: Signal, body: &[u8], options: &DecodeOptions) -> Result<Decoded, WireError> {
     match format {
         Format::Protobuf => decode(signal, body, options),

@@ -1,6 +1,7 @@
-//! Log records: from protobuf into a [`LogBatch`].
+//! Decodes OTLP log records from protobuf into a [`LogBatch`].
 //!
-//! A record with an invalid trace id is stored without the id, as OTLP's `logs.proto` requires. The answer reports it.
+//! A record with an invalid trace id is stored without the id, as OTLP's `logs.proto` requires. The response tells the
+//! client about it.
 
 use bonghwa_model::attributes::Attributes;
 use bonghwa_model::batch::Common;

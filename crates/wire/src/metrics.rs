@@ -1,4 +1,4 @@
-//! Metric points: from protobuf into a [`MetricBatch`].
+//! Decodes OTLP metric points from protobuf into a [`MetricBatch`].
 
 use std::collections::HashMap;
 
@@ -26,25 +26,25 @@ const NO_RECORDED_VALUE: u32 = 1;
 #[derive(Default)]
 pub(crate) struct MetricSink<'a> {
     pub batch: MetricBatch,
-    /// Maps an encoded metric header to the metric's number in the batch.
+    /// Maps a metric's name, unit and other header fields to the metric's index in the batch.
     known: HashMap<Header<'a>, u32, foldhash::fast::RandomState>,
     hashes: KeyHashes,
     /// Hash of the current resource and scope.
     sender: u128,
-    /// The current metric's number and hash.
+    /// The index in the batch and the hash of the metric that is being decoded.
     metric: (u32, u128),
-    /// Whether the current metric is named like the heartbeat metric. If so, it must not have the heartbeat label.
+    /// Whether the current metric's name may become `up`. If so, it must not have the label reserved for heartbeats.
     like_heartbeats: bool,
 }
 
-/// A metric without its points.
+/// The fields that describe a metric, such as its name and unit, without its data points.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 struct Header<'a> {
     name: &'a [u8],
     description: &'a [u8],
     unit: &'a [u8],
     metadata: Vec<&'a [u8]>,
-    /// The tag of the data field, which gives the metric type. It is 0 if there is no data.
+    /// The protobuf tag of the metric's `data` field, which says if it is a gauge, a sum or another type. 0 if missing.
     data: u32,
     temporality: u8,
     monotonic: bool,
@@ -56,7 +56,7 @@ pub(crate) struct Head<'a> {
     pub start: u64,
     pub time: u64,
     pub flags: u32,
-    /// The point's bytes from its first exemplar on.
+    /// The rest of the encoded point, starting at its first exemplar.
     pub exemplars: &'a [u8],
 }
 
@@ -153,7 +153,7 @@ fn read_header(bytes: &[u8]) -> Result<(Header<'_>, &[u8])> {
         }
     }
     if matches!(header.data, metric::sum | metric::histogram | metric::exponential_histogram) {
-        // The message Sum has the same field numbers as both histogram messages, so it can read them too.
+        // Read histograms with the schema of `Sum` too, because these messages use the same field numbers.
         let mut c = Cursor::new(data, &sum::MESSAGE);
         while c.more() {
             match c.tag()? {
@@ -182,7 +182,7 @@ fn count_points(data: &[u8]) -> Result<usize> {
 }
 
 impl<'a> MetricSink<'a> {
-    /// Returns the metric's number in the batch, and its hash.
+    /// Adds the metric to the batch if it is new. Returns its index in the batch, and its hash.
     fn find(&mut self, header: Header<'a>, metric_type: MetricType, walk: &Walk<'a>) -> Result<(u32, u128)> {
         let number = match self.known.get(&header) {
             Some(number) => *number,
@@ -279,7 +279,7 @@ fn build(header: &Header<'_>, metric_type: MetricType, walk: &Walk<'_>) -> Resul
     if header.name.is_empty() {
         return Err(Fault::rejected(Reason::MissingName, "name", "is missing: name the metric"));
     }
-    // OTLP requires a temporality for summed values. Without it, their meaning is unknown.
+    // Sums and histograms must say whether they are delta or cumulative. Otherwise their values cannot be interpreted.
     let summed = matches!(metric_type, MetricType::Sum | MetricType::Histogram | MetricType::ExponentialHistogram);
     if summed && header.temporality == 0 {
         let field = format!("{}.aggregation_temporality", metric_type.as_str());

@@ -1,4 +1,4 @@
-//! Resources and scopes: read once per request, however often they are repeated.
+//! Decodes OTLP resources and scopes. Each one is decoded only once, even if the request repeats it.
 
 use std::collections::HashMap;
 
@@ -13,7 +13,7 @@ use crate::schema;
 
 type Table<'a> = HashMap<(&'a [u8], &'a [u8]), u32, foldhash::fast::RandomState>;
 
-/// The resources and scopes of a request by their encoded bytes and schema URL.
+/// Looks up the already decoded resources and scopes of a request, by their protobuf bytes and schema URL.
 #[derive(Default)]
 pub(crate) struct Senders<'a> {
     resources: Table<'a>,
@@ -21,7 +21,7 @@ pub(crate) struct Senders<'a> {
 }
 
 impl<'a> Senders<'a> {
-    /// Returns the number of a resource in the batch.
+    /// Adds a resource to the batch if it is new, and returns its index.
     pub fn resource(
         &mut self,
         bytes: &'a [u8],
@@ -40,7 +40,7 @@ impl<'a> Senders<'a> {
         Ok(number)
     }
 
-    /// Returns the number of a scope in the batch.
+    /// Adds a scope to the batch if it is new, and returns its index.
     pub fn scope(
         &mut self,
         bytes: &'a [u8],
@@ -60,7 +60,7 @@ impl<'a> Senders<'a> {
     }
 }
 
-/// Returns the number for the next resource or scope. Fails at the limit.
+/// Returns the index for a new resource or scope. Fails if the request has too many of them.
 fn room(have: usize, what: &str, options: &DecodeOptions) -> Result<u32> {
     if have >= options.max_senders {
         let what = format!("a request with over {have} distinct {what}");

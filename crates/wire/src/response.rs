@@ -6,10 +6,10 @@ use bonghwa_model::{Signal, json};
 
 use crate::Format;
 
-/// Returns the body of a successful export: `ExportLogsServiceResponse` or a sibling.
+/// Builds the response body for a successful OTLP export.
 ///
-/// With nothing rejected and no message the response is the empty one, as OTLP asks. A
-/// message without rejections is a warning.
+/// If nothing was rejected and there is no message, the response is empty, as OTLP requires. A message without
+/// rejections is a warning.
 pub fn export(signal: Signal, format: Format, rejected: u64, message: &str) -> Vec<u8> {
     let partial = rejected > 0 || !message.is_empty();
     let mut out = Vec::new();
@@ -41,8 +41,8 @@ pub fn export(signal: Signal, format: Format, rejected: u64, message: &str) -> V
     out
 }
 
-/// Returns the body of a failure: `google.rpc.Status` with a gRPC code, and RetryInfo if a retry makes sense. In
-/// protobuf it is also what the header `grpc-status-details-bin` holds.
+/// Builds the response body for a failed request: a `google.rpc.Status`, with `RetryInfo` if the client should retry.
+/// The protobuf form is also used for the header `grpc-status-details-bin`.
 pub fn status(format: Format, code: u8, message: &str, retry_after: Option<Duration>) -> Vec<u8> {
     const RETRY_INFO: &str = "type.googleapis.com/google.rpc.RetryInfo";
     let mut out = Vec::new();

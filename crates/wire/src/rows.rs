@@ -13,16 +13,16 @@ use crate::decoded::Reason;
 use crate::fault::{Fault, Result};
 use crate::{AttributeLimits, DecodeOptions};
 
-/// The state that the attribute columns keep between the records of a request.
+/// Writes the attributes of a request's records, and remembers their keys from one record to the next.
 pub(crate) struct Rows<'a> {
     pub options: &'a DecodeOptions,
-    /// Check every text immediately, instead of all text together at the end (see [`Rows::text`]).
+    /// Whether to validate each string as UTF-8 at once, instead of all strings at the end (see [`Rows::text`]).
     pub strict: bool,
-    /// Whether attributes are series labels. If so, each needs a key, and a too long value rejects the record instead
-    /// of being truncated.
+    /// Whether the attributes are labels of a metric series. If so, a record is rejected if it has an empty key or a
+    /// value that is too long.
     labels: bool,
     limits: AttributeLimits,
-    /// The arena contains binary values, so it cannot be validated as one UTF-8 string.
+    /// Whether the batch's text buffer contains binary values. If so, it cannot be validated as one UTF-8 string.
     pub recheck: bool,
     /// The number of values that were truncated to the length limit.
     pub cut_values: u64,
@@ -46,7 +46,7 @@ pub(crate) struct Mark {
 }
 
 impl<'a> Rows<'a> {
-    /// Creates the state for a new request.
+    /// Creates the attribute writer for a new request.
     pub fn new(options: &'a DecodeOptions, signal: Signal, strict: bool) -> Self {
         let labels = signal == Signal::Metrics;
         Rows {
@@ -65,7 +65,7 @@ impl<'a> Rows<'a> {
         }
     }
 
-    /// Starts a record.
+    /// Starts a record, and returns a checkpoint to roll back to if the record is rejected.
     #[inline(always)]
     pub fn begin(&mut self, common: &Common) -> Mark {
         self.position = 0;
@@ -73,7 +73,7 @@ impl<'a> Rows<'a> {
         Mark { text: common.arena.len(), cut_values: self.cut_values, dropped_ids: self.dropped_ids }
     }
 
-    /// Drops what a rejected record wrote.
+    /// Removes the attributes and text of a rejected record from the batch.
     #[cold]
     pub fn undo(&mut self, mark: Mark, attributes: &mut Attributes, common: &mut Common) {
         attributes.abandon_row();
@@ -131,7 +131,7 @@ impl<'a> Rows<'a> {
         Ok(())
     }
 
-    /// Looks up a key that differs from the previous record's key at this position.
+    /// Looks up a key in the hash map. This slow path runs if the previous record had another key at this position.
     #[inline(never)]
     fn find(&mut self, key: &'a [u8], common: &mut Common) -> Result<u32> {
         let id = match self.ids.get(key) {

@@ -1,25 +1,25 @@
-//! OTLP's messages as tables: field numbers and types (opentelemetry-proto 1.x); those of remote write
-//! are in `remote_write::schema`.
+//! Lists the field names, numbers and types of OTLP's protobuf messages (opentelemetry-proto 1.x).
+//! `remote_write::schema` does the same for remote write.
 //!
 //! The decoders use the tags, error messages use the names, and the JSON converter uses the whole table.
 
-/// A message type.
+/// Describes a protobuf message type.
 pub(crate) struct Message {
-    /// All fields that Bonghwa knows.
+    /// The fields of the protobuf message that Bonghwa knows.
     pub fields: &'static [Field],
 }
 
-/// A field of a message.
+/// Describes one field of a protobuf message.
 pub(crate) struct Field {
     pub number: u32,
-    /// Name in the .proto file.
+    /// The field's name in the .proto file.
     pub name: &'static str,
     pub kind: Kind,
     /// Whether the field is repeated.
     pub repeated: bool,
 }
 
-/// A field's type.
+/// The data type of a protobuf field.
 pub(crate) enum Kind {
     Bool,
     Int64,
@@ -34,7 +34,7 @@ pub(crate) enum Kind {
     Double,
     String,
     Bytes,
-    /// Bytes that JSON shows in hex.
+    /// A trace or span id. It is bytes in protobuf, and a hex string in JSON.
     Id,
     Message(&'static Message),
 }
@@ -57,7 +57,7 @@ impl Message {
         self.fields.iter().find(|f| f.number == number)
     }
 
-    /// Returns the field that a JSON key names: in lowerCamelCase, as OTLP asks, or as the .proto file spells it.
+    /// Finds the field for a JSON key. Accepts OTLP's lowerCamelCase and the spelling of the .proto file.
     pub fn field_by_key(&self, key: &str) -> Option<&'static Field> {
         self.fields.iter().find(|f| f.name == key || is_camel_case_of(key, f.name))
     }
@@ -80,8 +80,8 @@ fn is_camel_case_of(key: &str, name: &str) -> bool {
     key.next().is_none()
 }
 
-/// Defines a module per message: its table, and a constant per field that holds the
-/// tag, named as in the .proto file.
+/// Defines a module for each protobuf message. The module lists the message's fields, and has a constant with the tag
+/// of each field. The constants are named as in the .proto file.
 macro_rules! messages {
     ($($message:ident { $($name:ident = $number:literal $kind:expr $(, $repeated:ident)?;)* })*) => {
         $(
@@ -325,7 +325,7 @@ pub(crate) const fn packed(tag: u32) -> u32 {
     (tag & !7) | 2
 }
 
-/// OTLP's span kinds by number.
+/// The names of OTLP's span kinds, indexed by their enum value.
 pub(crate) const SPAN_KINDS: &[&str] = &[
     "SPAN_KIND_UNSPECIFIED",
     "SPAN_KIND_INTERNAL",
@@ -335,7 +335,7 @@ pub(crate) const SPAN_KINDS: &[&str] = &[
     "SPAN_KIND_CONSUMER",
 ];
 
-/// OTLP's status codes by number.
+/// The names of OTLP's status codes, indexed by their enum value.
 pub(crate) const STATUS_CODES: &[&str] = &["STATUS_CODE_UNSET", "STATUS_CODE_OK", "STATUS_CODE_ERROR"];
 
 const TEMPORALITIES: &[&str] =

@@ -12,12 +12,12 @@ use bonghwa_model::refs::Ref;
 use bonghwa_model::{Kind, Value, json};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128, xxh3_128_with_seed};
 
-/// The hashes of a batch's attribute keys, by number.
+/// Caches the hash of each attribute key in a batch.
 #[derive(Default)]
 pub(crate) struct KeyHashes(Vec<u64>);
 
 impl KeyHashes {
-    /// Returns the hash of the attributes pushed since the last row ended.
+    /// Returns the hash of the attributes of the row that is being built.
     #[inline]
     pub fn open_row(&mut self, attributes: &Attributes, common: &Common) -> u128 {
         let names = common.keys.names();
@@ -38,7 +38,7 @@ impl KeyHashes {
     }
 }
 
-/// Returns the hash of an attribute that is text.
+/// Returns the hash of an attribute with a string value.
 #[inline(always)]
 pub(crate) fn text(key: &str, value: &str) -> u128 {
     entry(xxh3_64(key.as_bytes()), Kind::Str as u8, value.as_bytes())
@@ -81,7 +81,7 @@ pub(crate) fn sender(resource: &Resource, scope: &Scope) -> u128 {
     xxh3_128(&input)
 }
 
-/// Returns the hash of a sender's metric.
+/// Hashes a metric together with the hash of its resource and scope.
 pub(crate) fn metric(sender: u128, metric: &Metric) -> u128 {
     let mut input = Vec::with_capacity(64);
     input.extend_from_slice(&sender.to_le_bytes());
@@ -106,5 +106,5 @@ fn put(input: &mut Vec<u8>, text: &str) {
     input.extend_from_slice(text.as_bytes());
 }
 
-// `open_row` relies on these numbers to recognize the kinds whose values are in the arena.
+// `open_row` uses these enum values to tell which attribute types are stored in the batch's text buffer.
 const _: () = assert!(Kind::Str as u8 == 1 && Kind::Bytes as u8 == 5 && Kind::Json as u8 == 6);

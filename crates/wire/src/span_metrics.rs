@@ -1,11 +1,11 @@
 //! Span metrics, named as in Tempo's metrics generator: count, duration and size per operation. [`count`] counts the
 //! spans of a request, and [`derived`](crate::derived) writes the counts:
 //!
-//! | Series | Of each operation |
+//! | Series | Measures, for each operation |
 //! |---|---|
-//! | [`CALLS`] | spans |
-//! | [`LATENCY`]`_bucket`, `_sum`, `_count` | their durations, seconds; buckets end at 2 ms and its doubles up to 16.384 s |
-//! | [`SIZE`] | their bytes as protobuf, about |
+//! | [`CALLS`] | the number of spans |
+//! | [`LATENCY`]`_bucket`, `_sum`, `_count` | span durations in seconds; buckets double from 2 ms to 16.384 s |
+//! | [`SIZE`] | the approximate size of the spans as protobuf, in bytes |
 //!
 //! An operation is `service`, `span_name`, `span_kind` (`SPAN_KIND_SERVER`) and `status_code`
 //! (`STATUS_CODE_ERROR`). Each bucket has its newest span as exemplar.
@@ -38,20 +38,20 @@ const BOUNDS: Bounds<BUCKETS> = Bounds {
     ],
 };
 
-/// The key that spans are counted by.
+/// Spans with the same service, name, kind and status are counted together as one operation.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Operation {
     /// The service's name.
     pub service: String,
     /// The span's name.
     pub name: String,
-    /// OTLP's SpanKind.
+    /// The span's kind, as a value of OTLP's `SpanKind` enum.
     pub kind: u8,
-    /// OTLP's StatusCode.
+    /// The span's status, as a value of OTLP's `StatusCode` enum.
     pub status: u8,
 }
 
-/// An operation that borrows its strings from a batch.
+/// Like `Operation`, but borrows its strings from a batch.
 #[derive(PartialEq, Eq, Hash)]
 struct OperationRef<'a> {
     service: &'a str,
@@ -78,7 +78,7 @@ impl Equivalent<Operation> for OperationRef<'_> {
     }
 }
 
-/// The counters of an operation.
+/// The number, durations and total size of one operation's spans.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Counts {
     bytes: u64,
@@ -136,7 +136,7 @@ impl Counters for Counts {
     }
 }
 
-/// Counters by operation.
+/// Maps each operation to the counters of its spans.
 pub type Counted = HashMap<Operation, Counts, FixedState>;
 
 /// Counts the spans of a request.

@@ -1,4 +1,4 @@
-//! Spans: from protobuf into a [`SpanBatch`].
+//! Decodes OTLP spans from protobuf into a [`SpanBatch`].
 
 use bonghwa_model::attributes::Attributes;
 use bonghwa_model::batch::Common;
@@ -29,7 +29,8 @@ impl<'a> Sink<'a> for SpanBatch {
     fn record(&mut self, bytes: &'a [u8], walk: &mut Walk<'a>) -> Result<()> {
         let mut row = SpanRow::default();
         let (mut start, mut end) = (0, 0);
-        // Events and links may be mixed with other fields. All events become one JSON text, and so do all links.
+        // Protobuf allows other fields between a span's events or links. The events are stored as one JSON array, and
+        // the links as another.
         let (mut events, mut links): (&[u8], &[u8]) = (b"", b"");
         let mut c = Cursor::new(bytes, &span::MESSAGE);
         while c.more() {
@@ -121,7 +122,7 @@ fn read_status<'a>(bytes: &'a [u8], common: &mut Common, walk: &Walk<'a>) -> Res
     Ok((code, message))
 }
 
-/// Writes the span's fields with this tag as a JSON array.
+/// Writes a span's events or links as a JSON array. The protobuf tag selects which of the two.
 fn list(
     fields: &[u8],
     tag: u32,

@@ -47,7 +47,7 @@ fn check_json(signal: Signal, json: &[u8], protobuf: &Decoded) -> Result<(), Tes
     Ok(())
 }
 
-/// Cuts a request at every byte, and damages every byte.
+/// Tests the decoder with the request truncated at each position, and with each byte corrupted in turn.
 fn damage(signal: Signal, bytes: &[u8]) {
     for cut in 0..bytes.len() {
         if let Ok(decoded) = decode(signal, &bytes[..cut], &options()) {

@@ -93,7 +93,7 @@ fn loses_the_second(signal: Signal, bytes: &[u8], reason: Reason, sentence: &str
     assert_eq!(decoded.batch.rows(), 2);
     assert_eq!(decoded.reasons[0].reason, reason);
     assert!(decoded.message().contains(sentence), "{}", decoded.message());
-    // The remaining batch is valid.
+    // The batch must still be valid without the rejected record.
     let again = bonghwa_model::codec::decode(&bonghwa_model::codec::encode(&decoded.batch)).unwrap();
     assert_eq!(again, decoded.batch);
 }

@@ -1,5 +1,5 @@
-//! Remote write, both versions. Valid series reach the batch as `model::prometheus` documents. An invalid series is
-//! reported, and the others are kept.
+//! Tests both versions of remote write. Valid series must be stored as `model::prometheus` documents. An invalid series
+//! must be reported, and the others kept.
 #![allow(clippy::unwrap_used)]
 
 #[path = "support/prometheus.rs"]
@@ -46,7 +46,7 @@ struct Row {
 
 fn rows(batch: &Batch) -> Vec<Row> {
     let Batch::Metrics(b) = batch else { unreachable!() };
-    // The batch survives encoding for storage.
+    // The batch must be unchanged after it is encoded for storage and decoded again.
     let stored = codec::encode(batch);
     assert_eq!(codec::encode(&codec::decode(&stored).unwrap()), stored);
     let text = |value: &Value| if let Value::Str(v) = value { v.clone() } else { unreachable!("{value:?}") };
@@ -100,7 +100,7 @@ fn both(request: &WriteRequest) -> [Received; 2] {
     [v1, v2]
 }
 
-/// Returns the rows of a request that is valid, in both versions.
+/// Decodes valid series with both versions of remote write, and returns their rows.
 #[track_caller]
 fn taken(timeseries: Vec<Series>) -> Vec<Row> {
     let [v1, v2] = both(&WriteRequest { timeseries, metadata: vec![] });
@@ -143,7 +143,7 @@ fn a_sample_is_a_double_of_a_gauge() {
     assert_eq!(rows.len(), values.len());
 }
 
-/// This hash is stored. Changing it splits every stored series.
+/// Series hashes are stored. If the hash changed, old and new samples would belong to different series.
 #[test]
 fn the_identity_of_a_series_is_stored() {
     let identity = taken(vec![series(UP, vec![sample(1.0, MS)])])[0].series;
@@ -529,14 +529,14 @@ fn exemplars_find_their_samples() {
     );
     assert_eq!(rows[1].attributes, pairs(&UP[1..]));
 
-    // Exemplars on native histograms, with ids. One without a timestamp gets that of its sample.
+    // Native histograms can have exemplars with trace ids. An exemplar without a timestamp gets that of its sample.
     let mut with = histogram(|_| ());
     with.exemplars = vec![exemplar(0, &[("trace_id", TRACE), ("span_id", "00000000000000ff"), ("user", "a\"b")])];
     let row = taken(vec![with]).remove(0);
     let ids = format!(r#""trace_id":"{TRACE}","span_id":"00000000000000ff","attributes":{{"user":"a\"b"}}"#);
     assert_eq!(row.exemplars, format!("[{}]", json(0, &ids)));
 
-    // Ids in any other format are stored unchanged.
+    // A `trace_id` label that is not a valid lower-case hex id stays a normal attribute of the exemplar.
     for id in ["ABCDEF0123456789abcdef0123456789", "1234", &"0".repeat(32), ""] {
         let mut with = series(UP, vec![sample(1.0, MS)]);
         with.exemplars = vec![exemplar(MS, &[("trace_id", id)])];
@@ -640,7 +640,7 @@ fn requests_that_make_no_sense() {
         }
         assert_eq!(decode(version, b"", &options()).unwrap().decoded.batch.rows(), 0);
     }
-    // A message of the other version decodes as empty, because its field numbers differ.
+    // A version 1 request is empty when it is decoded as version 2, because the versions use different field numbers.
     assert_eq!(decode(Version::V2, &request.encode_to_vec(), &options()).unwrap().decoded.batch.rows(), 0);
 }
 

@@ -42,7 +42,7 @@ struct Indexed {
     reserved: Option<Reservation>,
 }
 
-/// Why series cannot be read.
+/// The error for a query that cannot read series from the head.
 #[derive(Debug)]
 pub(crate) enum SeriesError {
     Tail(TailError),
@@ -62,14 +62,14 @@ impl From<BlockError> for SeriesError {
 }
 
 impl Derived {
-    /// Drops all data derived before this epoch.
+    /// Drops the cached summaries and indexes after the head was emptied.
     pub(super) fn begin(&mut self, epoch: u64) {
         if self.epoch < epoch {
             *self = Derived { epoch, tenants: HashMap::new() };
         }
     }
 
-    /// Returns the derived data of all tenants.
+    /// Returns the cached summaries and indexes of all tenants.
     fn all(&self) -> Vec<Arc<OfTenant>> {
         self.tenants.values().cloned().collect()
     }
@@ -111,7 +111,7 @@ impl Head {
         match &indexed.index {
             Some(index) if index.through() < through => Err(TailError::NotLoaded.into()),
             Some(index) if index.after() <= after => Ok(index.read(request)?),
-            // The entries were released in the meantime, so the caller needs a newer catalog.
+            // The flushed entries have left memory in the meantime, so the caller must retry with a newer catalog.
             _ => Err(TailError::Stale.into()),
         }
     }
@@ -134,7 +134,8 @@ impl Head {
         Ok(())
     }
 
-    /// Drops the derived data of entries up to a position. Data that is being read stays until the next call.
+    /// Removes the entries up to a log position from the cached summaries and indexes. If a query is reading one of
+    /// them, the next call cleans it up.
     pub(super) fn forget_derived(&self, through: u64) {
         let all = self.derived.lock().all();
         for derived in all {

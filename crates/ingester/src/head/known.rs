@@ -11,10 +11,10 @@ use bonghwa_model::thin::Piece;
 use super::{Head, Rows};
 use crate::memory::Reservation;
 
-/// A full or thin batch in the head, and its tenant.
+/// A batch in the head, and its tenant. The batch either has its own labels or reuses those of an earlier batch.
 pub(crate) type Kept = (TenantId, Piece);
 
-/// A run of entries that share series labels.
+/// Identifies the consecutive log entries that may reuse each other's series labels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Generation {
     pub epoch: u64,
@@ -22,7 +22,7 @@ pub(super) struct Generation {
     pub since: u64,
 }
 
-/// For each tenant, the series whose stored labels new entries may reuse.
+/// Remembers which series of each tenant already have labels in the head, so that new entries can reuse them.
 #[derive(Default)]
 pub(super) struct Known {
     generation: Option<Generation>,
@@ -31,7 +31,7 @@ pub(super) struct Known {
 }
 
 impl Head {
-    /// Converts an entry's rows to full and thin batches, reusing stored labels. Call it for entries in log order.
+    /// Removes the labels that the head already stores from an entry's batches. Call it for entries in log order.
     pub(super) fn thin(&self, generation: Generation, rows: &[Rows]) -> Vec<Kept> {
         let mut known = self.known.lock();
         if known.generation != Some(generation) {
@@ -52,7 +52,7 @@ impl Head {
         kept
     }
 
-    /// Forgets all known series.
+    /// Forgets which series have labels in the head.
     pub(super) fn forget_known(&self) {
         *self.known.lock() = Known::default();
     }

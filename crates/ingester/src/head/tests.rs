@@ -244,7 +244,7 @@ fn a_damaged_entry_hides_no_other() {
     assert_eq!(times(&head, 0), Ok(vec![1, 3, 4, 6]));
 }
 
-/// One sample for each of `series` series, at the given time.
+/// Builds a batch with one sample per series, at the given time.
 fn samples(series: u64, time: i64) -> Arc<Batch> {
     let mut batch = MetricBatch::default();
     batch.common.resources.push(Resource { service_name: "cart".into(), ..Default::default() });
@@ -271,7 +271,7 @@ fn apply_samples(head: &Head, position: u64, series: u64) {
     );
 }
 
-/// Returns the sorted sample times according to the tail, its summary and the series index.
+/// Returns the sorted times of the unflushed samples. Checks that the rows, their summary and the series index agree.
 fn sample_times(head: &Head, watermark: u64) -> Vec<i64> {
     let mut times = times(head, watermark).unwrap();
     times.sort_unstable();

@@ -1,4 +1,4 @@
-// Invariants of every decoded request, for any input.
+// Checks the invariants that every decoded request must satisfy, whatever the fuzzer's input was.
 
 use bonghwa_model::Kind;
 use bonghwa_model::batch::Batch;

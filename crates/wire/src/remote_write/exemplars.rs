@@ -1,4 +1,5 @@
-//! Exemplars. They arrive separately from their samples, and are attached to them at the end of the request.
+//! Collects the exemplars of a remote write request. They arrive separately from their samples, and are attached to
+//! them at the end of the request.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -21,13 +22,13 @@ pub(crate) struct Exemplar<'a> {
     pub timestamp: i64,
 }
 
-/// A series with exemplars. Holds its label numbers, and its series hash for each possible metric type.
+/// A series that has exemplars. Its metric type is not known yet, so it has one hash for each possible type.
 struct Series {
     identities: [[u64; 2]; 3],
     labels: Range<usize>,
 }
 
-/// An exemplar that is not attached yet, as JSON.
+/// An exemplar that is encoded as JSON, and waits to be attached to a sample.
 struct Pending {
     series: usize,
     time: i64,
@@ -59,7 +60,7 @@ pub(crate) struct Orphans {
 }
 
 impl Exemplars {
-    /// Bytes of text that the exemplars will add to the batch.
+    /// Returns how many bytes of text the exemplars will add to the batch.
     pub fn bytes(&self) -> usize {
         self.json.len()
     }
@@ -69,7 +70,7 @@ impl Exemplars {
         self.labels.len()
     }
 
-    /// Stores an exemplar, with its series' labels and hashes (one hash per metric type).
+    /// Remembers an exemplar and its series, so that it can be attached to a sample later.
     pub fn add(
         &mut self,
         exemplar: &Exemplar<'_>,

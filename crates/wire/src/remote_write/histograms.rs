@@ -1,4 +1,4 @@
-//! Converts the bucket spans of native histograms to the model's bucket lists.
+//! Decodes Prometheus' native histograms, and converts their sparse buckets to the dense lists that Bonghwa stores.
 
 use bonghwa_model::json;
 use bonghwa_model::metrics::{MetricRow, MetricType, PointKind};
@@ -12,9 +12,9 @@ use crate::distributions::{check_threshold, eights, too_many, write_list};
 use crate::fault::{Fault, Result};
 use crate::schema::packed;
 
-/// The schema number for custom bucket bounds.
+/// The value of `schema` that marks a native histogram with custom bucket bounds.
 const CUSTOM_BOUNDS: i32 = -53;
-/// The exponential histogram schemas that queries can read. Prometheus reserves those with the highest resolution.
+/// The range of histogram resolutions (schemas) that queries support. Prometheus reserves the highest ones.
 const EXPONENTIAL: std::ops::RangeInclusive<i32> = COARSEST_SCHEMA..=52;
 
 const NEGATIVE_DELTAS: u32 = packed(histogram::negative_deltas);
@@ -53,10 +53,11 @@ impl Default for Count {
     }
 }
 
-/// Buckets on one side of zero.
+/// The positive or the negative buckets of a native histogram.
 #[derive(Default)]
 struct Side {
-    /// Each span's gap to the previous span, and its length. The first span has its start index instead of a gap.
+    /// The runs of consecutive buckets, as pairs of offset and length. The first offset is a bucket index. Each later
+    /// offset is the gap after the previous run.
     spans: Vec<(i32, u64)>,
     /// For integer histograms: each bucket's count minus the previous bucket's count.
     deltas: Vec<i64>,
@@ -64,7 +65,7 @@ struct Side {
     counts: Vec<f64>,
 }
 
-/// Consecutive buckets.
+/// The counts of consecutive histogram buckets, including empty ones.
 struct Buckets<T> {
     /// The index of the first bucket.
     first: i64,
@@ -112,7 +113,7 @@ impl Side {
         }
     }
 
-    /// Expands the spans to consecutive buckets, and fills the gaps with zeros.
+    /// Expands sparse buckets to a dense list, and fills the gaps with zeros.
     fn spread<T: Copy + Default>(&self, counts: &[T], limit: usize) -> Result<Buckets<T>> {
         let announced = self.spans.iter().fold(0u64, |sum, (_, length)| sum.saturating_add(*length));
         if announced != counts.len() as u64 {
@@ -199,7 +200,7 @@ impl Histogram {
         Ok(())
     }
 
-    /// Writes the buckets into `arena`. Returns the histogram's type and its row fields.
+    /// Converts the histogram to a metric type and a row. Writes the buckets as JSON into the batch's text buffer.
     pub fn take(&self, arena: &mut Arena, limit: usize) -> Result<(MetricType, MetricRow)> {
         let row = MetricRow { point_kind: PointKind::Distribution, sum: self.sum, ..Default::default() };
         match self.count {
@@ -330,7 +331,7 @@ impl Histogram {
         Ok(counts)
     }
 
-    /// Writes the fields that OpenTelemetry lacks, and closes the object.
+    /// Writes the reset hint and the float count, which only Prometheus has, and closes the JSON object.
     fn write_rest(&self, out: &mut Vec<u8>) {
         if let Some(hint) = RESET_HINTS.iter().skip(1).nth((self.reset_hint as usize).wrapping_sub(1)) {
             out.extend_from_slice(b",\"reset_hint\":\"");

@@ -1,5 +1,5 @@
-//! Labels. Each distinct pair of name and value of a request is read, checked, hashed and stored once,
-//! however many series have it.
+//! Decodes the labels of a remote write request. Each distinct label is validated, hashed and stored only once, even if
+//! many series have it.
 
 use bonghwa_model::batch::Common;
 use bonghwa_model::heartbeat::SOURCE_LABEL;
@@ -13,33 +13,34 @@ use crate::decoded::Reason;
 use crate::fault::{Fault, Result};
 use crate::series;
 
-/// What a label is for.
+/// Says whether a label has a special meaning for the decoder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
     /// The label holds the metric's name.
     Name,
-    /// An attribute that also names the service.
+    /// The label `job`. It is stored as an attribute, and also gives the service's name.
     Job,
-    /// An attribute that also names the service's instance.
+    /// The label `instance`. It is stored as an attribute, and also identifies the service's instance.
     Instance,
-    /// Any other attribute.
+    /// The label has no special meaning, and is stored as an attribute.
     Attribute,
-    /// An attribute that also names a high-availability group of servers.
+    /// The label names a high-availability group of Prometheus servers. It is also stored as an attribute.
     Cluster,
-    /// Names a server in that group. It is a normal attribute if the cluster label is missing.
+    /// The label names one server in a high-availability group. It is a normal attribute if the cluster label is
+    /// missing.
     Replica,
-    /// The attribute that marks heartbeats. No other series of the same name may have it.
+    /// The label `bonghwa_source`, which marks heartbeats. Clients must not send it on the metric `up`.
     Source,
     /// The value is empty, so the label is ignored.
     Empty,
 }
 
-/// A distinct label of a request.
+/// A label's name and value, shared by all series of the request that have this label.
 pub(crate) struct Label<'a> {
     pub role: Role,
-    /// For an attribute: the name's number in the batch.
+    /// The index of the label's name among the batch's keys. Set only if the label is stored as an attribute.
     pub key: u32,
-    /// For an attribute: where the value lies in the batch.
+    /// The location of the label's value in the batch. Set only if the label is stored as an attribute.
     pub stored: Ref,
     /// If the label is an attribute, this is its contribution to the series hash.
     pub hash: u128,
@@ -56,19 +57,18 @@ pub(crate) struct Labels<'a> {
 }
 
 impl<'a> Labels<'a> {
-    /// Returns the label with this number.
+    /// Returns the label at this index in the request's list of distinct labels.
     #[inline(always)]
     pub fn get(&self, number: u32) -> &Label<'a> {
         &self.known[number as usize]
     }
 
-    /// Returns the first of these labels that names a metric.
+    /// Returns the index of the first `__name__` label among the given labels.
     pub fn metric_name(&self, numbers: &[u32]) -> Option<u32> {
         numbers.iter().copied().find(|number| self.get(*number).role == Role::Name)
     }
 
-    /// Adds a new label and returns its number. `stored` points to its value, if another label already stored that
-    /// value.
+    /// Adds a new label and returns its index. If the batch already holds the label's value, `stored` points to it.
     pub fn add(
         &mut self,
         name: &'a [u8],

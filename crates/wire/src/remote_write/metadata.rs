@@ -1,4 +1,4 @@
-//! Metadata: type, help and unit of metric families, each once per request.
+//! Collects the type, help text and unit of each metric family in a request, without duplicates.
 
 use std::collections::HashSet;
 
@@ -11,7 +11,7 @@ use crate::decoded::Reason;
 use crate::fault::{Fault, Result};
 use crate::{DecodeOptions, series};
 
-/// One family's metadata, as it was sent.
+/// The type, help text and unit of one metric family, as the client sent them.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Family<'a> {
     pub name: &'a [u8],
@@ -20,7 +20,7 @@ pub(crate) struct Family<'a> {
     pub unit: &'a [u8],
 }
 
-/// The distinct metadata of a request.
+/// The metric metadata of a request, without duplicates.
 #[derive(Default)]
 pub(crate) struct Families<'a> {
     known: HashSet<Family<'a>, foldhash::fast::RandomState>,
@@ -29,7 +29,7 @@ pub(crate) struct Families<'a> {
 }
 
 impl<'a> Families<'a> {
-    /// Adds a family's metadata. Invalid or too long text is a fault.
+    /// Adds a metric family's metadata. Fails if a string is invalid or too long.
     pub fn add(&mut self, family: Family<'a>, options: &DecodeOptions) -> Result<()> {
         if family.name.is_empty() {
             let text = "is missing: name the metric family";

@@ -1,4 +1,5 @@
-//! Prometheus' remote write, both versions: bytes to a batch, by the mapping of [`bonghwa_model::prometheus`].
+//! Decodes Prometheus' remote write 1.0 and 2.0 into a batch. [`bonghwa_model::prometheus`] defines how series are
+//! stored.
 //!
 //! [`Version::parse`] finds the message type, and [`decode`] decodes the body. An invalid series is dropped, with a
 //! message that names the series and the field. The other series are kept. Labels are sorted if necessary, and empty
@@ -54,7 +55,7 @@ impl Version {
     }
 }
 
-/// The counts of accepted items, as version 2 reports them.
+/// Counts the accepted samples, histograms and exemplars. Remote write 2.0 reports these counts in its response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Written {
     /// The number of accepted float samples.
@@ -68,14 +69,14 @@ pub struct Written {
 /// A decoded request.
 #[derive(Clone, Debug)]
 pub struct Received {
-    /// Samples and histograms as a batch, and what was rejected.
+    /// The batch of accepted samples and histograms, and the counts of rejected ones.
     pub decoded: Decoded,
-    /// The counts of accepted remote write items.
+    /// The numbers of accepted samples, histograms and exemplars.
     pub written: Written,
     /// The request's metric metadata. It is not part of the batch, because senders repeat it. [`metadata_batch`] builds
     /// rows for the entries that should be stored.
     pub metadata: Vec<Metadata>,
-    /// The replica that sent the request, if its series name one: see [`crate::DecodeOptions::replicas`].
+    /// The Prometheus server that sent the request, if the labels identify it. See [`crate::DecodeOptions::replicas`].
     pub replica: Option<Replica>,
 }
 

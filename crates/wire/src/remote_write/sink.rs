@@ -22,7 +22,7 @@ use crate::heartbeat::reserved;
 use crate::resource::UNKNOWN_SERVICE;
 use crate::{DecodeOptions, Decoded, series};
 
-/// The label number that stands for a missing label.
+/// A special label index that means that the series does not have the label.
 const NONE: u32 = u32::MAX;
 
 /// The encoded samples, histograms and exemplars of a series.
@@ -31,12 +31,12 @@ pub(crate) struct Items<'a> {
     pub samples: Vec<&'a [u8]>,
     pub histograms: Vec<&'a [u8]>,
     pub exemplars: Vec<&'a [u8]>,
-    /// The start time in milliseconds, for items that have none of their own.
+    /// The series' start time in milliseconds. It applies to samples and histograms without their own start time.
     pub start: i64,
 }
 
 impl Items<'_> {
-    /// Removes all items.
+    /// Removes all samples, histograms and exemplars.
     pub fn clear(&mut self) {
         self.samples.clear();
         self.histograms.clear();
@@ -48,7 +48,7 @@ impl Items<'_> {
         self.samples.len() + self.histograms.len() + self.exemplars.len()
     }
 
-    /// Fails if the items exceed the request limits.
+    /// Fails if the series has more samples, histograms and exemplars than a request may have.
     #[inline(always)]
     pub fn check(&self, options: &DecodeOptions) -> Result<()> {
         if self.len() > options.max_records {
@@ -58,7 +58,7 @@ impl Items<'_> {
     }
 }
 
-/// The current series, ready to be copied into rows.
+/// The series that is being decoded. Its attributes are copied into the row of each sample.
 #[derive(Default)]
 struct Current {
     keys: Vec<u32>,
@@ -66,10 +66,10 @@ struct Current {
     values: Vec<u64>,
     /// The hash of the series' attributes.
     hash: u128,
-    /// The label that names the metric.
+    /// The index of the series' `__name__` label.
     name: u32,
     resource: u32,
-    /// The metric of the series' previous row.
+    /// Caches the metric's type, index and hash from the previous row of this series.
     metric: Option<(MetricType, u32, u128)>,
 }
 
@@ -79,7 +79,7 @@ pub(crate) struct Sink<'a> {
     pub labels: Labels<'a>,
     pub families: Families<'a>,
     pub options: &'a DecodeOptions,
-    /// Number of the current series in the request.
+    /// The index of the current series within the request.
     pub at: usize,
     tally: Tally,
     written: Written,
@@ -91,18 +91,18 @@ pub(crate) struct Sink<'a> {
     metrics: HashMap<(u32, MetricType), u32, foldhash::fast::RandomState>,
     exemplars: Exemplars,
     histogram: Histogram,
-    /// The labels that name cluster and replica of the sender.
+    /// The indexes of the cluster and replica labels, which identify the Prometheus server that sent the request.
     replica: Option<(u32, u32)>,
 }
 
-/// The resources of a request, by job and instance.
+/// The resources of a request. Each distinct pair of `job` and `instance` labels becomes one resource.
 #[derive(Default)]
 struct Senders {
     known: HashMap<(u32, u32), u32, foldhash::fast::RandomState>,
     last: Option<((u32, u32), u32)>,
     /// The hash of each resource.
     hashes: Vec<u128>,
-    /// The hash of each resource's metrics.
+    /// Caches the hash for each combination of resource and metric.
     metrics: HashMap<(u32, u32), u128, foldhash::fast::RandomState>,
     bytes: usize,
 }
@@ -177,7 +177,7 @@ impl<'a> Sink<'a> {
         self.tally.reject(fault, 1)
     }
 
-    /// Rejects an item that is not part of a series.
+    /// Counts a rejection that does not affect any samples, such as invalid metric metadata.
     #[cold]
     pub fn reject_other(&mut self, fault: Box<Fault>) -> Result<()> {
         self.tally.reject(fault, 1)
@@ -243,7 +243,8 @@ impl<'a> Sink<'a> {
         Ok(())
     }
 
-    /// Handles the replica label. Without a cluster label, it is a normal label.
+    /// Records which server of a high-availability group sent the series. If the series has no cluster label, the
+    /// replica label is stored as a normal label.
     #[inline(never)]
     fn sent_by(&mut self, cluster: u32, replica: u32) -> Result<()> {
         if cluster == NONE {
@@ -348,7 +349,8 @@ impl<'a> Sink<'a> {
         Ok(())
     }
 
-    /// Returns the number and hash of the metric that has the current series' name and the given type.
+    /// Looks up the metric with the current series' name and the given type. Returns its index in the batch, and its
+    /// hash.
     #[inline(never)]
     fn metric(&mut self, metric_type: MetricType) -> (u32, u128) {
         let (name, resource) = (self.current.name, self.current.resource);
@@ -462,7 +464,7 @@ impl<'a> Sink<'a> {
     }
 }
 
-/// A metric whose type is inferred from its rows.
+/// Creates a metric that has only a name and a type. The caller infers the type from the samples.
 fn metric(name: &str, metric_type: MetricType) -> Metric {
     Metric { name: name.to_owned(), metric_type, ..Default::default() }
 }

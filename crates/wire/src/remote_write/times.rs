@@ -7,7 +7,7 @@ use crate::fault::{Fault, Result};
 /// Nanoseconds per millisecond.
 const MILLI: i64 = 1_000_000;
 
-/// The range of times that samples may have.
+/// The earliest and latest timestamps that are accepted for a sample.
 #[derive(Clone, Copy)]
 pub(crate) struct Times {
     now: i64,
@@ -17,7 +17,7 @@ pub(crate) struct Times {
 }
 
 impl Times {
-    /// Derives the range from the arrival time and the tenant's retention.
+    /// Computes the range of accepted timestamps from the arrival time and the tenant's retention.
     pub fn new(options: &DecodeOptions) -> Self {
         Times {
             now: options.now_ns,

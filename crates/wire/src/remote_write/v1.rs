@@ -11,17 +11,17 @@ use crate::any::too_many;
 use crate::cursor::Cursor;
 use crate::fault::{Fault, Result};
 
-/// The labels of a request by their encoded bytes.
+/// Looks up a request's labels by their protobuf bytes, so that each distinct label is decoded only once.
 #[derive(Default)]
 struct Labels<'a> {
     known: HashMap<&'a [u8], u32, foldhash::fast::RandomState>,
-    /// The labels of the previous series, by position.
+    /// The labels of the previous series, in the order in which they were sent.
     before: Vec<(&'a [u8], u32)>,
     /// The labels of the current series.
     current: Vec<u32>,
 }
 
-/// Decodes a request into the sink.
+/// Decodes a remote write 1.0 request, and passes each series to the batch builder.
 pub(crate) fn walk<'a>(bytes: &'a [u8], sink: &mut Sink<'a>) -> Result<()> {
     let (mut labels, mut items) = (Labels::default(), Items::default());
     let mut families = 0;
@@ -94,7 +94,7 @@ impl<'a> Labels<'a> {
         Ok(())
     }
 
-    /// Looks up a label that differs from the previous series' label at this position.
+    /// Looks up a label in the hash map. This slow path runs if the previous series had another label at this position.
     #[inline(never)]
     fn find(&mut self, bytes: &'a [u8], place: usize, sink: &mut Sink<'a>) -> Result<u32> {
         if place >= sink.options.labels.count {

@@ -16,7 +16,7 @@ use crate::decoded::Reason;
 use crate::fault::{Fault, Result};
 use crate::schema::packed;
 
-/// The tag of a single label reference. Protobuf allows senders to write the list unpacked.
+/// The protobuf tag of `labels_refs` when a sender writes each number as a separate field, instead of a packed list.
 const ONE_SERIES_REF: u32 = series_v2::labels_refs;
 const SERIES_REFS: u32 = packed(series_v2::labels_refs);
 const ONE_EXEMPLAR_REF: u32 = exemplar_v2::labels_refs;
@@ -27,15 +27,15 @@ struct Symbols<'a> {
     texts: Vec<&'a [u8]>,
 }
 
-/// Looks up a request's labels by the symbol numbers of their name and value.
+/// Looks up a label by the indexes of its name and value in the request's symbol table.
 #[derive(Default)]
 struct Labels {
     known: HashMap<u64, u32, foldhash::fast::RandomState>,
-    /// The labels of the previous series, by position.
+    /// The labels of the previous series, in the order in which they were sent.
     before: Vec<(u64, u32)>,
     /// The labels of the current series.
     current: Vec<u32>,
-    /// Each symbol's location in the batch. Empty if the symbol is not stored as a value.
+    /// Says where the batch stores each string of the symbol table. Empty for strings not yet stored as a label value.
     stored: Vec<Ref>,
 }
 
@@ -51,14 +51,14 @@ struct Metadata {
 struct Walk<'a> {
     symbols: Symbols<'a>,
     labels: Labels,
-    /// The symbol numbers of the current series' labels, in pairs of name and value.
+    /// The labels of the current series, as indexes into the symbol table. Names and values alternate.
     refs: Vec<u64>,
     items: Items<'a>,
     /// The combinations of metric name and metadata that were already seen.
     described: HashSet<(u32, u64, u64, u64), foldhash::fast::RandomState>,
 }
 
-/// Decodes a request into the sink.
+/// Decodes a remote write 2.0 request, and passes each series to the batch builder.
 pub(crate) fn walk<'a>(bytes: &'a [u8], sink: &mut Sink<'a>) -> Result<()> {
     let symbols = Symbols::read(bytes, sink.options)?;
     let stored = vec![Ref::EMPTY; symbols.texts.len()];
@@ -199,13 +199,13 @@ fn describe<'a>(
 }
 
 impl Labels {
-    /// Resolves pairs of symbol references into the current labels.
+    /// Looks up the labels of the current series. `refs` holds the symbol table indexes of their names and values.
     #[inline(always)]
     fn read<'a>(&mut self, refs: &[u64], symbols: &Symbols<'a>, sink: &mut Sink<'a>) -> Result<()> {
         self.current.clear();
         for [name, value] in pairs(refs)? {
             let place = self.current.len();
-            // Pack both symbol numbers into one key. Valid numbers fit in 32 bits each.
+            // Pack the indexes of the label's name and value into one lookup key. Valid indexes fit in 32 bits each.
             let key = (name << 32) | (value & 0xffff_ffff);
             let number = match self.before.get(place) {
                 Some((known, number)) if *known == key && (name | value) >> 32 == 0 => *number,
@@ -216,7 +216,7 @@ impl Labels {
         Ok(())
     }
 
-    /// Looks up a label that differs from the previous series' label at this position.
+    /// Looks up a label in the hash map. This slow path runs if the previous series had another label at this position.
     #[inline(never)]
     fn find<'a>(
         &mut self,

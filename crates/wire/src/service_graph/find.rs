@@ -13,7 +13,7 @@ use bonghwa_model::spans::SpanBatch;
 use super::{Connection, Half, Settled, Side, name};
 use crate::derived::Exemplar;
 
-/// The OTLP span kinds that take part in requests.
+/// The OTLP span kinds that describe a call between services.
 const SERVER_KIND: u8 = 2;
 const CLIENT_KIND: u8 = 3;
 const PRODUCER_KIND: u8 = 4;
@@ -28,17 +28,17 @@ const DATABASE: [&str; 4] = ["db.namespace", "db.name", "db.system", "db.system.
 /// The preferred attributes for a database's name.
 const DATABASE_PEER: [&str; 3] = ["peer.service", "service.peer.name", "server.address"];
 
-/// The requests found in a batch.
+/// The calls between services that were found in a batch of spans.
 #[derive(Debug, Default)]
 pub struct Found {
-    /// Spans that must be paired with the other side of their request.
+    /// Client and server spans that still need their matching span.
     pub halves: Vec<Half>,
     /// Requests that have only one span: database calls, and calls from outside.
     pub settled: Settled,
 }
 
-/// Finds the sides of requests. A peer that sends no spans is named by the first of `peer_attributes` that the span
-/// has.
+/// Finds the client and server spans in a batch. If the other service sends no spans, its name comes from the first of
+/// `peer_attributes` that the span has.
 pub fn find(batch: &SpanBatch, peer_attributes: &[String]) -> Found {
     let keys = Keys::new(batch, peer_attributes);
     let mut found = Found::default();
@@ -83,7 +83,7 @@ pub fn find(batch: &SpanBatch, peer_attributes: &[String]) -> Found {
     found
 }
 
-/// The numbers of the attribute keys. Keys that no span has are omitted.
+/// The indexes of the attribute keys that name databases and peers. Keys that no span in the batch has are omitted.
 struct Keys<'a> {
     batch: &'a SpanBatch,
     database: [Option<u32>; DATABASE.len()],
@@ -122,7 +122,7 @@ impl<'a> Keys<'a> {
         })
     }
 
-    /// Returns the name of the peer.
+    /// Returns the name of the service at the other end of the call, from the span's attributes.
     fn peer(&self, row: usize) -> Option<Arc<str>> {
         self.peer.iter().find_map(|key| self.text(row, *key)).map(|peer| name(&peer))
     }
@@ -148,7 +148,7 @@ mod tests {
     use super::super::tests::{MILLI, lines};
     use super::*;
 
-    /// Returns the result for one 30 ms span of the service `shop`.
+    /// Runs `find` on a batch with one 30 ms span of the service `shop`.
     fn found(kind: u8, parent: u8, attributes: &[(&str, &str)]) -> Found {
         let mut batch = SpanBatch::default();
         batch.common.resources.push(Resource { service_name: "shop".into(), ..Default::default() });

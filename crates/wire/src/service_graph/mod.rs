@@ -1,12 +1,12 @@
 //! The service graph, as in Tempo's metrics generator: requests between two services, counted from the spans of both
 //! sides. [`find()`] extracts the sides from a batch, [`Waiting`] pairs them, and [`Settled`] counts:
 //!
-//! | Series | Of each edge |
+//! | Series | Measures, for each edge |
 //! |---|---|
-//! | [`REQUESTS`], [`FAILED`] | requests; those of which either span is an error |
-//! | [`CLIENT`]`_bucket`, `_sum`, `_count` | what they took as the client saw it, seconds; buckets end at 100 ms and its doubles up to 12.8 s |
-//! | [`SERVER`]`_bucket`, `_sum`, `_count` | the same as the server saw it |
-//! | [`UNPAIRED`], [`DROPPED`] | spans of one service whose other side never came; for which there was no room |
+//! | [`REQUESTS`], [`FAILED`] | all requests, and the requests in which either span is an error |
+//! | [`CLIENT`]`_bucket`, `_sum`, `_count` | seconds on the client; buckets double from 100 ms to 12.8 s |
+//! | [`SERVER`]`_bucket`, `_sum`, `_count` | seconds on the server, with the same buckets |
+//! | [`UNPAIRED`], [`DROPPED`] | spans whose matching span never arrived, and spans dropped before pairing |
 //!
 //! An edge consists of `client`, `server` and `connection_type`. The type is empty between two services,
 //! `messaging_system` between a producer and a consumer, `database` for a database call, and `virtual_node` if only one
@@ -37,7 +37,7 @@ pub const SERVER: &str = "traces_service_graph_request_server_seconds";
 pub const CLIENT: &str = "traces_service_graph_request_client_seconds";
 /// The metric that counts spans whose matching span did not arrive in time.
 pub const UNPAIRED: &str = "traces_service_graph_unpaired_spans_total";
-/// The metric that counts spans that were dropped for lack of capacity.
+/// The metric that counts spans that were dropped before pairing, for example because the buffer was full.
 pub const DROPPED: &str = "traces_service_graph_dropped_spans_total";
 
 const BUCKETS: usize = 9;
@@ -49,17 +49,17 @@ const BOUNDS: Bounds<BUCKETS> = Bounds {
 /// Names of services and peers are truncated to this many bytes.
 const NAME_BYTES: usize = 256;
 
-/// Returns the name of a node of the graph.
+/// Truncates a service's name to the maximum length that the service graph allows.
 pub fn name(text: &str) -> Arc<str> {
     text[..text.floor_char_boundary(NAME_BYTES)].into()
 }
 
-/// The side of a request that a span describes.
+/// Says whether a span comes from the caller or from the called service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
-    /// The client or producer.
+    /// The span comes from a client, or from the producer of a message.
     Client,
-    /// The server or consumer.
+    /// The span comes from a server, or from the consumer of a message.
     Server,
 }
 
@@ -84,7 +84,7 @@ pub struct Half {
     pub time: i64,
     /// The service that sent the span.
     pub service: Arc<str>,
-    /// For a client span: the peer's name, used if the peer sends no span.
+    /// The name of the called service, according to the client span. It is used if that service sends no span.
     pub peer: Option<Arc<str>>,
 }
 
@@ -93,7 +93,7 @@ impl Half {
         Exemplar { time: self.time, nanos: self.nanos, trace_id: self.trace_id, span_id: self.span_id }
     }
 
-    /// Returns the edge for an unpaired span. The other service's name is empty.
+    /// Returns the service graph edge for a span that has no matching span. The other service's name is empty.
     fn alone(&self) -> Edge {
         let (service, nobody) = (self.service.clone(), Arc::default());
         let (client, server) = match self.side {
@@ -104,7 +104,7 @@ impl Half {
     }
 }
 
-/// The type of connection between two nodes.
+/// The type of connection between two services in the service graph.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Connection {
     /// A client calls a server directly.
@@ -113,7 +113,7 @@ pub enum Connection {
     Messaging,
     /// A service calls a database.
     Database,
-    /// One of the two peers sends no spans.
+    /// Either the caller or the called service sends no spans.
     Virtual,
 }
 
@@ -133,7 +133,7 @@ impl Connection {
     }
 }
 
-/// The key that requests are counted by.
+/// An edge of the service graph: a client, a server and their type of connection. Requests are counted per edge.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Edge {
     /// The calling service; empty if that is not known.
@@ -151,7 +151,7 @@ impl Edge {
     }
 }
 
-/// The counters of an edge.
+/// The request counts and durations for one pair of client and server.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Counts {
     failed: u64,
@@ -223,7 +223,7 @@ impl Counters for Counts {
     }
 }
 
-/// The counts of requests that no longer wait for a span, by edge.
+/// The request counts for each pair of client and server. Spans that still wait to be paired are not included.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Settled(HashMap<Edge, Counts, FixedState>);
 
@@ -233,7 +233,7 @@ impl Settled {
         self.0.is_empty()
     }
 
-    /// Counts a span that was dropped for lack of capacity.
+    /// Counts a span that was dropped before pairing, for example because the buffer was full.
     pub fn dropped(&mut self, half: &Half) {
         self.0.entry(half.alone()).or_default().dropped += 1;
     }
@@ -250,7 +250,7 @@ impl Settled {
         self.request(edge, client, server);
     }
 
-    /// Counts a request whose peer, `other`, sends no spans.
+    /// Counts a request from only one span, because the service at the other end sends no spans.
     fn one_sided(&mut self, half: &Half, other: Arc<str>, connection: Connection) {
         let (client, server) = match half.side {
             Side::Client => (half.service.clone(), other),
@@ -284,7 +284,7 @@ mod tests {
 
     pub(super) const MILLI: u64 = 1_000_000;
 
-    /// Builds one side of request `number`, with a duration in milliseconds.
+    /// Builds the client or server span of a test request, with a duration in milliseconds.
     pub(super) fn half(side: Side, service: &str, number: u8, millis: u64) -> Half {
         Half {
             trace_id: [number; 16],
@@ -300,8 +300,8 @@ mod tests {
         }
     }
 
-    /// Returns a line for each edge: `client -> server (connection): requests, failed, ms of the client, of the
-    /// server`, or `client -> : unpaired, dropped`.
+    /// Formats the counters of each edge as `client -> server (connection): requests, failed, client ms, server ms`. An
+    /// edge with an unknown server is formatted as `client -> : unpaired, dropped`.
     pub(super) fn lines(settled: &Settled) -> Vec<String> {
         let line = |(edge, counts): (&Edge, &Counts)| {
             let Edge { client, server, connection } = edge;

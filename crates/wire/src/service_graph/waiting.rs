@@ -1,4 +1,4 @@
-//! Spans that wait for the other side of their request.
+//! Buffers each client or server span until the matching span of the same request arrives.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use hashbrown::hash_map::Entry;
 
 use super::{Connection, Half, Settled, Side};
 
-/// The trace id and the client span's id.
+/// Identifies a request by its trace id and the id of its client span.
 type Key = ([u8; 16], [u8; 8]);
 
 /// One tenant's spans that are not paired yet. The caller passes the time, measured from any fixed moment.
@@ -38,8 +38,9 @@ impl Waiting {
         self.halves.is_empty()
     }
 
-    /// Pairs a span with its other side, or lets it wait if fewer than `most` spans are waiting. A second span for the
-    /// same side counts as unpaired, because a request has one client and one server.
+    /// Pairs a client span with its server span, in either order. If the matching span has not arrived, this span
+    /// waits, unless `most` spans are already waiting. A second client or server span of the same request counts as
+    /// unpaired.
     pub fn take(&mut self, half: Half, now: Duration, most: usize, settled: &mut Settled) {
         let waiting = self.halves.len();
         match self.halves.entry((half.trace_id, half.request)) {
@@ -83,7 +84,7 @@ mod tests {
 
     const WAIT: Duration = Duration::from_secs(10);
 
-    /// Feeds in spans at the given seconds, with capacity `most`. Returns the final counts.
+    /// Adds each span at its given second to a buffer that holds `most` spans. Returns the final counts.
     fn settle(halves: &[(u64, Half)], most: usize) -> Vec<String> {
         let (mut waiting, mut settled) = (Waiting::new(WAIT), Settled::default());
         for (second, half) in halves {
@@ -143,14 +144,14 @@ mod tests {
         let asked = Half { peer: Some(name("payments")), ..client };
         let late = [(0, asked.clone()), (10, server.clone())];
         assert_eq!(settle(&late, 10), [" -> bank (): 1, 0", "shop -> payments (virtual_node): 1, 0, 30, 30"]);
-        // If the peer sends spans, its name comes from them.
+        // If the called service sends a span, the name in that span overrides the name that the client gave.
         assert_eq!(settle(&[(0, asked), (1, server)], 10), ["shop -> bank (): 1, 0, 30, 20"]);
     }
 
     #[test]
     fn what_has_no_room_is_dropped() {
         let clients = (1..=5).map(|number| (0, half(Side::Client, "shop", number, 10)));
-        // Waiting spans are paired even when the set is full.
+        // A new span is paired with a waiting span even if the buffer is full.
         let servers = (1..=5).map(|number| (1, half(Side::Server, "bank", number, 10)));
         let halves: Vec<(u64, Half)> = clients.chain(servers).collect();
         assert_eq!(settle(&halves, 3), [" -> bank (): 2, 0", "shop ->  (): 0, 2", "shop -> bank (): 3, 0, 30, 30"]);

@@ -251,7 +251,7 @@ struct Point<'a> {
     time: u64,
     flags: u32,
     exemplars: &'a [Exemplar],
-    /// `point_kind` and `value`, or `count`, `sum` and `buckets`; `None` if the point is invalid.
+    /// The expected kind, value or count, sum and buckets of the point. `None` if the point is invalid.
     content: Option<(String, u64, f64, String)>,
 }
 
@@ -362,7 +362,8 @@ pub fn metrics(request: &[ResourceMetrics]) -> Expected {
                         Some(content) => content,
                         None => Default::default(),
                     };
-                    // A number without a value is fine if it is flagged as stale; a broken histogram never is.
+                    // A gauge or sum point may lack a value if it is flagged as stale. An invalid histogram is always
+                    // rejected.
                     let ok = (valid_shape || (stale && number))
                         && m.name.contains(|c: char| c.is_ascii_alphanumeric() || c == ':')
                         && (matches!(name, "gauge" | "summary") || matches!(temporality, 1 | 2))
@@ -394,7 +395,7 @@ pub fn metrics(request: &[ResourceMetrics]) -> Expected {
     expected
 }
 
-/// Converts the stored number of a value's type to a `Kind`.
+/// Converts a stored type code to a `Kind`.
 pub fn kind_of(kind: u8) -> Kind {
     Kind::from_u8(kind).unwrap()
 }

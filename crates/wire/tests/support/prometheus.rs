@@ -1,4 +1,4 @@
-//! Remote write's messages for prost, and short ways to make them.
+//! Defines the remote write messages for prost, and helpers that build them in tests.
 #![allow(dead_code, missing_docs)]
 
 use prost::Message;
