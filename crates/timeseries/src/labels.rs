@@ -189,7 +189,11 @@ impl Hash for Labels {
 
 impl Ord for Labels {
     fn cmp(&self, other: &Self) -> Ordering {
-        self.iter().cmp(other.iter())
+        // Series of one answer share their first labels, so those are skipped as bytes.
+        let [own, others] = [self, other].map(|labels| labels.0.text.as_bytes().as_chunks::<8>().0);
+        let bytes = 8 * own.iter().zip(others).take_while(|(a, b)| a == b).count();
+        let equal = self.0.ends.iter().zip(&other.0.ends).take_while(|(a, b)| a == b && a.1 as usize <= bytes).count();
+        (equal..self.len()).map(|at| self.at(at)).cmp((equal..other.len()).map(|at| other.at(at)))
     }
 }
 

@@ -94,6 +94,9 @@ pub fn push_seconds(out: &mut String, ms: i64) {
 
 /// Parses a float as Go's `strconv.ParseFloat` does.
 pub fn parse_float(text: &str) -> Option<f64> {
+    if let Some(plain) = text.parse().ok().filter(|value: &f64| value.is_finite()) {
+        return Some(plain);
+    }
     let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
     let negative = text.starts_with('-');
     let lower = unsigned.to_ascii_lowercase();

@@ -115,14 +115,15 @@ pub(crate) fn range(data: Data, kind: Type, grid: &Grid) -> Result<Value, Error>
         }
     };
     let series = rows.into_iter().map(|row| {
-        let times = || (0..grid.len).map(|step| (step, grid.time(step)));
-        let floats = times().filter(|(step, _)| !is_absent(row.floats[*step]));
-        let histograms = times().filter_map(|(step, time)| Some((time, row.histogram(step)?.clone())));
-        SeriesPoints {
-            floats: floats.map(|(step, time)| (time, row.floats[step])).collect(),
-            histograms: histograms.collect(),
-            labels: row.labels.clone(),
+        let mut floats = Vec::with_capacity(row.floats.iter().filter(|value| !is_absent(**value)).count());
+        for (step, value) in row.floats.iter().enumerate().take(grid.len) {
+            if !is_absent(*value) {
+                floats.push((grid.time(step), *value));
+            }
         }
+        let steps = if row.histograms.is_some() { 0..grid.len } else { 0..0 };
+        let histograms = steps.filter_map(|step| Some((grid.time(step), row.histogram(step)?.clone()))).collect();
+        SeriesPoints { floats, histograms, labels: row.labels }
     });
     let mut series: Vec<SeriesPoints> = series.filter(|s| !s.floats.is_empty() || !s.histograms.is_empty()).collect();
     series.sort_by(|a, b| a.labels.cmp(&b.labels));

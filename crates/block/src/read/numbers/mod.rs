@@ -328,18 +328,21 @@ impl NumberRow<'_> {
         if to_millis(self.first) > range.1 || to_millis(last) < range.0 {
             return 0;
         }
-        let mut expected = self.first;
-        times.extend(self.offsets.iter().map(|offset| {
-            let time = to_millis(expected.wrapping_add(*offset));
-            expected = expected.wrapping_add(self.step);
-            time
-        }));
-        // Samples are sorted by time.
-        let end = times[before..].partition_point(|time| *time <= range.1);
-        let start = times[before..before + end].partition_point(|time| *time < range.0);
-        times.truncate(before + end);
-        times.drain(before..before + start);
-        let wanted = start..end;
+        let time = |at: usize, offset: i64| {
+            to_millis(self.step.wrapping_mul(at as i64).wrapping_add(self.first).wrapping_add(offset))
+        };
+        // Samples are sorted by time, so only the wanted ones need to be converted.
+        let count_before = |bound: i64| {
+            let (mut low, mut high) = (0, count);
+            while low < high {
+                let middle = low.midpoint(high);
+                if time(middle, self.offsets[middle]) < bound { low = middle + 1 } else { high = middle }
+            }
+            low
+        };
+        let end = count_before(range.1.saturating_add(1));
+        let wanted = count_before(range.0).min(end)..end;
+        times.extend(wanted.clone().zip(&self.offsets[wanted.clone()]).map(|(at, offset)| time(at, *offset)));
         match self.power {
             Some(power) if self.numbers.is_whole(count) => {
                 values.extend(self.numbers.items[wanted].iter().map(|number| *number as f64 / power));
