@@ -59,6 +59,12 @@ impl Bonghwa {
         Ok(Bonghwa { process, dir, http, api, port, otlp })
     }
 
+    /// Restarts the server with none of its files in the page cache.
+    pub async fn restart_cold(&mut self) -> Result<()> {
+        self.process.restart_cold(self.dir.path()).await?;
+        self.process.ready(&self.http, &format!("{}/ready", self.api), START).await
+    }
+
     pub fn usage(&self) -> Result<Usage> {
         self.process.usage()
     }

@@ -10,6 +10,7 @@ mod bonghwa;
 mod budgets;
 mod compaction;
 mod ingest;
+mod logs;
 mod metrics;
 mod peers;
 mod process;
@@ -48,6 +49,8 @@ enum Command {
     Metrics(Options),
     /// Time of PromQL's usual shapes over 20,000 series
     Queries(Options),
+    /// Searches and counts over 20 million log lines, cold and warm, and the delay of live tail
+    Logs(Options),
     /// Seconds from an error to its message, and 5,000 rules on one core
     Alarms(Options),
 }
@@ -58,7 +61,7 @@ pub struct Options {
     /// A twentieth of the items and one run: to try the benchmark, not to quote it
     #[arg(long)]
     quick: bool,
-    /// Runs of each server after a warm-up; the median counts [default: 5, storage: 1]
+    /// Runs of each server after a warm-up; the median counts [default: 5, storage: 1, logs: for a second]
     #[arg(long)]
     runs: Option<usize>,
     /// Only this signal; may be repeated [default: all]
@@ -130,6 +133,7 @@ async fn run(command: &Command) -> Result<()> {
         Command::Ingest(options) => ingest::run(options).await,
         Command::Storage(options) => storage::run(options).await,
         Command::Compaction(options) => compaction::run(options).await,
+        Command::Logs(options) => logs::run(options).await,
         Command::Metrics(options) => metrics::run(options).await,
         Command::Queries(options) => queries::run(options).await,
     }

@@ -1,7 +1,7 @@
 //! Child processes on cores of their own, and what they cost.
 
 use std::ffi::OsString;
-use std::fs::OpenOptions;
+use std::fs::{File, OpenOptions};
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use bonghwa_testkit::wait;
+use rustix::fs::{Advice, fadvise};
 use serde::Serialize;
 
 /// The server's core. The sender has the other one.
@@ -44,6 +45,7 @@ pub struct Usage {
 }
 
 /// What to start.
+#[derive(Clone)]
 pub struct Program {
     /// For messages.
     pub name: &'static str,
@@ -57,9 +59,8 @@ pub struct Program {
 
 /// A running child. Dropped, it is killed: it and no other.
 pub struct Process {
-    name: &'static str,
+    program: Program,
     child: Child,
-    log: PathBuf,
 }
 
 impl Process {
@@ -78,13 +79,13 @@ impl Process {
             .stderr(log)
             .spawn()
             .with_context(|| format!("starting {}", program.file.display()))?;
-        Ok(Process { name: program.name, child, log: program.log })
+        Ok(Process { program, child })
     }
 
     pub fn usage(&self) -> Result<Usage> {
         let read = |file: &str| {
             let path = format!("/proc/{}/{file}", self.child.id());
-            std::fs::read_to_string(path).with_context(|| format!("{} does not run\n{}", self.name, self.log()))
+            std::fs::read_to_string(path).with_context(|| format!("{} does not run\n{}", self.program.name, self.log()))
         };
         let (memory, peak) = memory(&read("status")?)?;
         Ok(Usage { cpu: cpu(&read("stat")?)?, memory, peak })
@@ -92,7 +93,7 @@ impl Process {
 
     /// Polls `url` until it answers well.
     pub async fn ready(&mut self, http: &reqwest::Client, url: &str, within: Duration) -> Result<()> {
-        let what = format!("{} becomes ready", self.name);
+        let what = format!("{} becomes ready", self.program.name);
         let answer = wait::until(&what, within, || {
             let ended = self.child.try_wait();
             let request = http.get(url).send();
@@ -110,7 +111,7 @@ impl Process {
         });
         match answer.await {
             Ok(Ok(())) => Ok(()),
-            Ok(Err(status)) => bail!("{} ended with {status}\n{}", self.name, self.log()),
+            Ok(Err(status)) => bail!("{} ended with {status}\n{}", self.program.name, self.log()),
             Err(error) => Err(error.context(self.log())),
         }
     }
@@ -129,28 +130,48 @@ impl Process {
                 }
             }
         }
-        bail!("the memory of {} still moves after {within:?}: {looks:?}", self.name)
+        bail!("the memory of {} still moves after {within:?}: {looks:?}", self.program.name)
     }
 
     /// Waits for the process to end by itself, and well.
     pub async fn end(&mut self, within: Duration) -> Result<()> {
-        let what = format!("{} ends", self.name);
+        let what = format!("{} ends", self.program.name);
         let status = wait::until(&what, within, || {
             let status = self.child.try_wait();
             async move { status.map_err(|e| e.to_string())?.ok_or_else(|| "it still runs".to_owned()) }
         });
         let status = status.await.with_context(|| self.log())?;
-        ensure!(status.success(), "{} ended with {status}\n{}", self.name, self.log());
+        ensure!(status.success(), "{} ended with {status}\n{}", self.program.name, self.log());
+        Ok(())
+    }
+
+    /// Stops the process, evicts the files below `dir` from the page cache, and starts the program again.
+    pub async fn restart_cold(&mut self, dir: &Path) -> Result<()> {
+        // The id of a process that has ended may belong to another process by now.
+        if self.child.try_wait()?.is_none() {
+            self.terminate().await?;
+        }
+        for path in files(dir)? {
+            let file = File::open(path)?;
+            // The kernel does not evict dirty pages.
+            file.sync_data()?;
+            fadvise(&file, 0, None, Advice::DontNeed)?;
+        }
+        *self = Process::start(self.program.clone())?;
         Ok(())
     }
 
     /// Asks the process to end and waits until it has.
     pub async fn stop(mut self) -> Result<()> {
+        self.terminate().await
+    }
+
+    async fn terminate(&mut self) -> Result<()> {
         // The standard library can only send SIGKILL.
         let pid = self.child.id().to_string();
         let sent = Command::new("sh").args(["-c", "kill -TERM \"$0\"", &pid]).status()?;
-        ensure!(sent.success(), "could not signal {}", self.name);
-        let what = format!("{} ends after SIGTERM", self.name);
+        ensure!(sent.success(), "could not signal {}", self.program.name);
+        let what = format!("{} ends after SIGTERM", self.program.name);
         let ended = wait::until(&what, STOP, || {
             let status = self.child.try_wait();
             async move { status.map_err(|e| e.to_string())?.ok_or_else(|| "it still runs".to_owned()) }
@@ -160,7 +181,8 @@ impl Process {
 
     /// The end of what it printed.
     fn log(&self) -> String {
-        let text = std::fs::read(&self.log).map(|b| String::from_utf8_lossy(&b).into_owned()).unwrap_or_default();
+        let text =
+            std::fs::read(&self.program.log).map(|b| String::from_utf8_lossy(&b).into_owned()).unwrap_or_default();
         let lines: Vec<&str> = text.lines().collect();
         lines[lines.len().saturating_sub(30)..].join("\n")
     }

@@ -10,6 +10,7 @@ use bonghwa_testkit::tools;
 const CHDB: &str = "chdb-core==26.9.0";
 /// Debian's is years older.
 pub const VICTORIA_METRICS: &str = "1.150.0";
+pub const VICTORIA_LOGS: &str = "1.52.2";
 
 /// A server that Debian packages; package and program have the same name.
 pub fn debian(name: &str) -> Result<PathBuf> {
@@ -41,11 +42,20 @@ pub fn debian_version(name: &str) -> Result<String> {
 
 /// VictoriaMetrics, built from its Go module.
 pub fn victoria_metrics() -> Result<PathBuf> {
-    let dir = cache()?.join(format!("victoria-metrics-{VICTORIA_METRICS}"));
-    let program = dir.join("victoria-metrics");
+    victoria("VictoriaMetrics", "victoria-metrics", VICTORIA_METRICS)
+}
+
+/// VictoriaLogs, built from its Go module.
+pub fn victoria_logs() -> Result<PathBuf> {
+    victoria("VictoriaLogs", "victoria-logs", VICTORIA_LOGS)
+}
+
+fn victoria(product: &str, name: &str, version: &str) -> Result<PathBuf> {
+    let dir = cache()?.join(format!("{name}-{version}"));
+    let program = dir.join(name);
     if !program.exists() {
-        eprintln!("building VictoriaMetrics {VICTORIA_METRICS} into {}", dir.display());
-        let module = format!("github.com/VictoriaMetrics/VictoriaMetrics/app/victoria-metrics@v{VICTORIA_METRICS}");
+        eprintln!("building {product} {version} into {}", dir.display());
+        let module = format!("github.com/VictoriaMetrics/{product}/app/{name}@v{version}");
         quietly(Command::new("go").args(["install", &module]).env("GOBIN", &dir))
             .context("it needs Go 1.26 on PATH")?;
     }
@@ -71,6 +81,7 @@ pub async fn everything() -> Result<()> {
     let peers = [
         ("prometheus", debian("prometheus")),
         ("victoria-metrics", victoria_metrics()),
+        ("victoria-logs", victoria_logs()),
         ("ClickHouse (chdb)", clickhouse()),
     ];
     let mut missing = vec![];

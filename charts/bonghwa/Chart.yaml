@@ -1,6 +1,6 @@
 apiVersion: v2
 name: bonghwa
-description: Logs, metrics and traces in one system. OTLP in, open Parquet on object storage, SQL out.
+description: Logs, metrics and traces in one system. OTLP in, open Parquet on object storage, SQL, PromQL and LogQL out.
 type: application
 version: 0.1.0
 # The version of the binary; the image's tag unless image.tag says otherwise.

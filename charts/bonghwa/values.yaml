@@ -97,7 +97,7 @@ services:
     type: ClusterIP
     annotations: {}
     loadBalancerSourceRanges: []
-  # FULLNAME-api: 7800 (SQL, traces, operator pages).
+  # FULLNAME-api: 7800 (SQL, PromQL, LogQL, traces, operator pages).
   api:
     type: ClusterIP
     annotations: {}

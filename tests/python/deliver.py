@@ -83,7 +83,21 @@ def check(server, run, expected):
             count = server.count(f"SELECT count(*) FROM {of_run(table, run)} AND {found}")
             assert count == len(rows), f"{table} WHERE {found}: {count} instead of {len(rows)}"
     attributes(server, run, expected)
+    logql(server, run, len(expected["logs"]))
     return fields
+
+
+def logql(server, run, count):
+    """LogQL finds every record, and selects the SDK's records by label, level and attribute."""
+    found = len(server.lines(f'{{service_name=~".+"}} | test_run="{run}"'))
+    assert found == count, f"LogQL finds {found} lines instead of {count}"
+    for stages, want in (
+        ('|= "cart" | detected_level="warn" | scope_name="shop.shop.payment"', "cart 17 is empty"),
+        ('| row="2" | host_cores > 7', "zeilen\numbruch 🔥"),
+        ('| json | event_id="1"', '{"event":{"id":1}}'),
+    ):
+        got = server.lines(f'{{service_instance_id="shop.payment-0"}} | test_run="{run}" {stages}')
+        assert got == [want], f"{stages}: {got} instead of {want}"
 
 
 def attributes(server, run, expected):

@@ -2,11 +2,12 @@
 
 import json
 import urllib.error
+import urllib.parse
 import urllib.request
 
 
 class Server:
-    """SQL, traces and flushes of one server."""
+    """SQL, LogQL, traces and flushes of one server."""
 
     def __init__(self, api):
         self.api = api
@@ -39,6 +40,12 @@ class Server:
         (row,) = self.rows(query)
         (value,) = row.values()
         return value
+
+    def lines(self, query):
+        """The lines that a LogQL query finds, at any time."""
+        params = urllib.parse.urlencode({"query": query, "start": 0, "end": 2**62, "limit": 5000})
+        streams = json.loads(self._request(f"/loki/api/v1/query_range?{params}"))["data"]["result"]
+        return [line for stream in streams for _, line in stream["values"]]
 
     def flush(self):
         """Writes what is in memory to blocks."""

@@ -106,6 +106,15 @@ fn probes() -> Vec<Probe> {
     // Who is let in is told that this is no JSON.
     probes.extend(REMOTE_WRITE.map(|route| probe(route, Method::POST, route, "{}", 415)));
     probes.push(probe("/loki/api/v1/push", Method::POST, "/loki/api/v1/push", r#"{"streams":[]}"#, 204));
+    for (prefix, route) in
+        ["/loki/api/v1", "/loki/api/v1/loki/api/v1"].iter().flat_map(|p| LOKI.split(' ').map(move |r| (p, r)))
+    {
+        let path = format!("{prefix}/{}?query=%7Ba=%22b%22%7D", route.replace(['{', '}'], ""));
+        probes.push(get(format!("{prefix}/{route}").leak(), path.leak(), if route == "tail" { 400 } else { 200 }));
+    }
+    for (method, good) in [(Method::GET, 200), (Method::POST, 400), (Method::DELETE, 404)] {
+        probes.push(probe("/loki/api/v1/delete", method, "/loki/api/v1/delete", "", good));
+    }
     for (prefixes, routes) in ALARMS {
         for (prefix, (method, route, good)) in
             prefixes.iter().flat_map(|prefix| routes.iter().map(move |route| (prefix, route)))
@@ -117,13 +126,17 @@ fn probes() -> Vec<Probe> {
     probes
 }
 
+const LOKI: &str = "query query_range context label labels label/{name}/values series index/stats index/volume \
+    index/volume_range patterns detected_labels detected_fields detected_field/{name}/values format_query \
+    status/buildinfo drilldown-limits tail";
+
 /// A method, a route, and what it answers to the body `[]`.
 type Tried = (Method, &'static str, u16);
 
 /// The routes of rules and alerts, by their prefixes.
 const ALARMS: &[(&[&str], &[Tried])] = &[
     (
-        &["/api/v1", "/prometheus/api/v1", "/mimir/prometheus/api/v1"],
+        &["/api/v1", "/prometheus/api/v1", "/mimir/prometheus/api/v1", "/loki/prometheus/api/v1"],
         &[(Method::GET, "/rules", 200), (Method::GET, "/alerts", 200), (Method::GET, "/alertmanagers", 200)],
     ),
     (
@@ -141,7 +154,7 @@ const ALARMS: &[(&[&str], &[Tried])] = &[
         ],
     ),
     (
-        &["/mimir/prometheus/config/v1/rules"],
+        &["/mimir/prometheus/config/v1/rules", "/loki/api/v1/rules", "/api/prom/rules"],
         &[
             (Method::GET, "", 200),
             (Method::POST, "/{namespace}", 400),

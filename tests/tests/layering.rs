@@ -13,11 +13,13 @@ const ROLES: [&str; 7] = ["distributor", "ingester", "meta", "querier", "ruler",
 const TOOLS: [&str; 5] = ["testkit", "sim", "xtask", "tests", "benches"];
 
 /// The layers from the top; a crate sees only what lies in layers below its own.
-const LAYERS: [&[&str]; 7] = [
+const LAYERS: [&[&str]; 9] = [
     &["bonghwa", "console"],
     &ROLES,
     &["query", "alerting", "replog", "cluster"],
-    &["promql", "logql", "traceql", "gotemplate", "block", "wire", "ring"],
+    &["streams"],
+    &["promql", "logql", "traceql", "block", "wire", "ring"],
+    &["gotemplate"],
     &["timeseries"],
     &["protocol", "promconfig"],
     &["model", "seam"],

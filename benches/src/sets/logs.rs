@@ -2,7 +2,6 @@
 
 use bonghwa_testkit::generate::{attribute, text};
 use bonghwa_testkit::{Signal, seed};
-use bytes::Bytes;
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::logs::v1::{LogRecord, ResourceLogs, ScopeLogs};
 use prost::Message as _;
@@ -15,6 +14,8 @@ use super::{BASE_TIME, LANES, SEED, Set};
 /// A Collector's batch holds what several pods of a node wrote.
 const PODS_PER_REQUEST: usize = 8;
 const RECORDS_PER_POD: usize = 125;
+/// Log records in each request.
+pub const LINES_PER_REQUEST: usize = PODS_PER_REQUEST * RECORDS_PER_POD;
 /// On average 4,000 records a second.
 const MAX_STEP_NS: u64 = 500_000;
 const ADDRESSES: u32 = 2_048;
@@ -41,11 +42,29 @@ const ROUTES: [&str; 16] = [
 pub fn logs(requests: usize) -> Set {
     let mut rng = seed::rng(SEED, 1);
     let mut time = BASE_TIME;
-    let requests = (0..requests).map(|_| request(&mut rng, &mut time)).collect();
-    Set { signal: Signal::Logs, items_per_request: (PODS_PER_REQUEST * RECORDS_PER_POD) as u64, requests, lanes: LANES }
+    let requests = (0..requests).map(|_| request(&mut rng, &mut time).encode_to_vec().into()).collect();
+    Set { signal: Signal::Logs, items_per_request: LINES_PER_REQUEST as u64, requests, lanes: LANES }
 }
 
-fn request(rng: &mut StdRng, time: &mut u64) -> Bytes {
+/// The requests of [`logs`] without an end. Every tenth record has a JSON body with a random order id, and a random
+/// attribute `payment.id`. Three records among the first 100,000 share the ids that the benchmark searches for.
+pub fn searchable_logs() -> impl Iterator<Item = ExportLogsServiceRequest> {
+    let (mut rng, mut orders, mut time) = (seed::rng(SEED, 1), seed::rng(SEED, 100), BASE_TIME);
+    (0..).map(move |number| {
+        let mut request = request(&mut rng, &mut time);
+        let mut needle = [10, 50, 90].contains(&number).then_some([0x5be1_933d_aa1b_c7f2, 0x7c04_e6d1_58af_29b3]);
+        for record in request.resource_logs.iter_mut().flat_map(|pod| &mut pod.scope_logs[0].log_records).step_by(10) {
+            let [order, payment]: [u64; 2] = needle.take().unwrap_or_else(|| orders.random());
+            let (status, ms) = (if orders.random_ratio(1, 50) { 503 } else { 200 }, orders.random_range(1..2_000));
+            record.body =
+                Some(text(format!(r#"{{"event":"paid","order":"{order:016x}","status":{status},"ms":{ms}}}"#)));
+            record.attributes.push(attribute("payment.id", text(format!("{payment:016x}"))));
+        }
+        request
+    })
+}
+
+fn request(rng: &mut StdRng, time: &mut u64) -> ExportLogsServiceRequest {
     let mut resource_logs: Vec<ResourceLogs> = (0..PODS_PER_REQUEST)
         .map(|_| ResourceLogs {
             resource: Some(resource(rng.random_range(0..PODS))),
@@ -60,7 +79,7 @@ fn request(rng: &mut StdRng, time: &mut u64) -> Bytes {
             pod.scope_logs[0].log_records.push(record(rng, *time));
         }
     }
-    ExportLogsServiceRequest { resource_logs }.encode_to_vec().into()
+    ExportLogsServiceRequest { resource_logs }
 }
 
 fn record(rng: &mut StdRng, time: u64) -> LogRecord {

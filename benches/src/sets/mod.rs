@@ -9,7 +9,7 @@ mod spans;
 use bonghwa_testkit::Signal;
 use bytes::Bytes;
 
-pub use logs::logs;
+pub use logs::{LINES_PER_REQUEST, logs, searchable_logs};
 pub use metrics::{Dialects, metrics};
 pub use series::{DAYS, churning, histograms, month};
 pub use spans::spans;
@@ -22,7 +22,7 @@ pub const SEED: u64 = 7;
 pub const LANES: usize = 10;
 
 /// Time of the first record, Unix nanoseconds: 2026-01-01, which no server takes for the future.
-const BASE_TIME: u64 = 1_767_225_600_000_000_000;
+pub const BASE_TIME: u64 = 1_767_225_600_000_000_000;
 
 /// Requests with the same number of items each.
 pub struct Set {

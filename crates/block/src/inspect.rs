@@ -103,7 +103,8 @@ pub async fn inspect(store: &Arc<dyn ObjectStore>, path: &str) -> Result<Inspect
     let footer = Footer::load(Arc::clone(store), &location, size).await?;
     let block = &footer.block;
     let items: u64 = block.tenants.iter().map(|t| t.items).sum();
-    let mut index_bytes = BTreeMap::new();
+    let mut index_bytes =
+        BTreeMap::from_iter(footer.directory.grams.iter().map(|grams| ("grams".to_owned(), grams.size())));
     for filter in footer.directory.row_groups.iter().flat_map(|r| &r.filters) {
         let kind = match filter.kind() {
             FilterKind::Tokens => "tokens",

@@ -41,7 +41,7 @@ pub use read::{
     BlockReader, CacheOptions, Comparison, FooterCache, NumberRow, Numbers, Op, Predicate, PruneStats, PrunedRows,
     RangeCache, RowRange, Scalar, ScanPlan, ScanRequest, Verified, read_footer, to_millis, verify,
 };
-pub use removal::{Removal, Removals};
+pub use removal::{Removal, Removals, RowQuery};
 pub use series_index::{SeriesIndex, SeriesRequest};
 pub use variant::Variant;
 pub use write::{EncodedBlock, WriteOptions, write_l0};

@@ -10,10 +10,11 @@ use bonghwa_model::attributes::ValueRef;
 use bonghwa_model::batch::{Batch, Resource};
 use memchr::memmem::Finder;
 
+use crate::index::grams::fold;
 use crate::{Column, Comparison, Op, Predicate, Scalar};
 
 impl Predicate {
-    /// Returns the logs or spans that match by time, service, severity, trace and words. This builds no columns.
+    /// Returns the logs or spans that match by time, service, severity, trace and texts. This builds no columns.
     pub(crate) fn candidates(&self, batch: &Batch) -> Vec<u32> {
         let (common, times) = (batch.common(), batch.times());
         let mut rows = Vec::new();
@@ -25,6 +26,16 @@ impl Predicate {
             let words = Vec::from_iter(self.tokens.iter().filter(|word| !names(resource, word)).map(Finder::new));
             let in_time = range.filter(|row| (self.min_time..=self.max_time).contains(&times[*row]));
             rows.extend(in_time.filter(|row| self.admits(batch, *row, &words)).map(|row| row as u32));
+        }
+        if let (Batch::Logs(logs), false) = (batch, self.needles.is_empty()) {
+            let mut buffer = String::new();
+            let mut finder = |text: &String| Finder::new(fold(text, &mut buffer)).into_owned();
+            let needles = Vec::from_iter(self.needles.iter().map(|any| Vec::from_iter(any.iter().map(&mut finder))));
+            rows.retain(|row| {
+                let Ok(body) = std::str::from_utf8(common.arena.bytes(logs.body[*row as usize])) else { return true };
+                let body = fold(body, &mut buffer).as_bytes();
+                needles.iter().all(|any| any.iter().any(|text| text.find(body).is_some()))
+            });
         }
         rows
     }

@@ -1,6 +1,9 @@
 //! Selects rows that are deleted or past their retention. Queries and compaction share this code, so compaction removes
 //! exactly the rows that queries hide.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Int32Type, TimestampNanosecondType};
 use arrow_array::{Array, ArrayRef, BooleanArray, RecordBatch};
@@ -48,12 +51,22 @@ impl Removal {
     }
 }
 
+/// The LogQL query of a delete. A crate above this one evaluates it.
+pub trait RowQuery: std::fmt::Debug + Send + Sync {
+    /// Returns the columns that the query reads.
+    fn columns(&self) -> Vec<Column>;
+
+    /// Returns whether each row is selected, given those columns.
+    fn selects(&self, columns: Vec<ArrayRef>) -> Result<Vec<bool>, BlockError>;
+}
+
 /// Removals, prepared for evaluation on rows.
 #[derive(Clone, Debug)]
 pub struct Removals {
     signal: Signal,
     removals: Vec<Removal>,
     columns: Vec<Column>,
+    queries: BTreeMap<String, Arc<dyn RowQuery>>,
 }
 
 impl Removals {
@@ -68,7 +81,19 @@ impl Removals {
                 }
             }
         }
-        Removals { signal, removals, columns }
+        Removals { signal, removals, columns, queries: BTreeMap::new() }
+    }
+
+    /// Compiles the LogQL queries of the removals. Without this, such a removal fails.
+    pub fn with_queries(mut self, compile: fn(&str) -> Option<Arc<dyn RowQuery>>) -> Self {
+        for text in self.removals.iter().map(|removal| &removal.selector.logql).filter(|text| !text.is_empty()) {
+            let Some(query) = compile(text) else { continue };
+            let mut columns = query.columns();
+            columns.retain(|column| !self.columns.contains(column));
+            self.columns.extend(columns);
+            self.queries.insert(text.clone(), query);
+        }
+        self
     }
 
     /// Returns whether there is nothing to remove.
@@ -121,6 +146,12 @@ impl Removals {
             and(goes, |row| texts.is_valid(row) && passes(texts.value(row)));
             Ok::<_, BlockError>(())
         };
+        if let Some(logql) = Some(&selector.logql).filter(|text| !text.is_empty()) {
+            let unknown = || BlockError::Request(format!("the delete {logql:?} cannot be evaluated: remove it"));
+            let query = self.queries.get(logql).ok_or_else(unknown)?;
+            let columns: Result<_, _> = query.columns().iter().map(|own| self.find(columns, own).cloned()).collect();
+            return query.selects(columns?).map(|selected| and(goes, |row| selected[row]));
+        }
         if !selector.service.is_empty() {
             text(&Column::Base("service_name"), &|v| v == selector.service, goes)?;
         }
@@ -194,8 +225,6 @@ fn needs(signal: Signal, selector: &v1::Selector) -> Vec<Column> {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use std::sync::Arc;
-
     use arrow_array::{Int32Array, StringArray, TimestampNanosecondArray};
 
     use super::*;

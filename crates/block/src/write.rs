@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use arrow_array::cast::AsArray;
 use bonghwa_model::thin::Piece;
 use bonghwa_model::{Signal, TenantId};
 use bonghwa_protocol::v1;
@@ -11,6 +12,7 @@ use prost::Message;
 use crate::BlockError;
 use crate::describe::Describer;
 use crate::encode::FileEncoder;
+use crate::index::grams::GramBuilder;
 use crate::index::{DIRECTORY_KEY, Directory, IndexBuilder, Pointer, RowGroupIndex, VERSION, VERSION_KEY};
 use crate::layout::{Layout, Order};
 use crate::physical::PhysicalColumn;
@@ -123,6 +125,7 @@ fn write(
 pub(crate) struct BlockWriter {
     file: FileEncoder,
     index: IndexBuilder,
+    grams: GramBuilder,
     filters: Vec<RowGroupIndex>,
     /// The filters, written after the last row group. Until then, filter offsets are relative to this buffer.
     filter_bytes: Vec<u8>,
@@ -136,6 +139,7 @@ impl BlockWriter {
         Ok(BlockWriter {
             file: FileEncoder::new(&layout, order, options).map_err(BlockError::write)?,
             index: IndexBuilder::new(options.page_rows(layout.signal)),
+            grams: GramBuilder::default(),
             filters: Vec::new(),
             filter_bytes: Vec::new(),
             layout,
@@ -151,7 +155,7 @@ impl BlockWriter {
 
     /// Returns the number of bytes written so far.
     pub fn bytes(&self) -> usize {
-        self.file.position() as usize + self.filter_bytes.len()
+        self.file.position() as usize + self.filter_bytes.len() + self.grams.bytes()
     }
 
     /// Writes all rows of these batches as row groups of one tenant. Returns the number of Parquet rows. The builder
@@ -192,15 +196,29 @@ impl BlockWriter {
             .zip(fields)
             .map(|(column, field)| column.unwrap_or_else(|| PhysicalColumn::nulls(field.data_type(), built.rows)))
             .collect();
+        let before = self.bytes();
+        let bodies = self.layout.index("body").and_then(|at| match &columns[at] {
+            PhysicalColumn::Plain(bodies) => bodies.as_string_opt().cloned(),
+            PhysicalColumn::Dict { .. } => None,
+        });
         let (index, bytes) = self.index.row_group(&self.layout, &columns, self.filter_bytes.len() as u64);
         self.filters.push(index);
         self.filter_bytes.extend_from_slice(&bytes);
         self.file.row_group(columns).map_err(BlockError::write)?;
+        if let Some(bodies) = bodies {
+            // The gram index may take a tenth of the block.
+            self.grams.row_group(&bodies, self.options.page_rows(Signal::Logs), (self.bytes() - before) / 9);
+        }
         Ok(built.rows as u64)
     }
 
     /// Finishes the object. The footer gets the full description, and the returned one is for the catalog.
     pub fn finish(mut self, block: v1::Block) -> Result<EncodedBlock, BlockError> {
+        let grams = self.grams.entry(self.file.position());
+        std::mem::take(&mut self.grams)
+            .parts()
+            .try_for_each(|part| self.file.embed(part))
+            .map_err(BlockError::write)?;
         let start = self.file.position();
         self.filters.iter_mut().flat_map(|row_group| &mut row_group.filters).for_each(|filter| filter.offset += start);
         self.file.embed(&self.filter_bytes).map_err(BlockError::write)?;
@@ -210,6 +228,7 @@ impl BlockWriter {
             granule_rows: self.options.page_rows(self.layout.signal) as u32,
             row_groups: self.filters,
             has_checksums: true,
+            grams,
         };
         let directory = directory.encode_to_vec();
         let pointer = Pointer::to(&directory, self.file.position());

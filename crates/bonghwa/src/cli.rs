@@ -10,8 +10,8 @@ use clap::{Args, Parser, Subcommand};
 use crate::config::{Config, load};
 use crate::{auth, commands};
 
-/// Logs, metrics and traces in one system: OTLP, remote write and scrapes in, Parquet on object storage, PromQL and
-/// SQL out, alarms built in.
+/// Logs, metrics and traces in one system: OTLP, remote write and scrapes in, Parquet on object storage, PromQL, LogQL
+/// and SQL out, alarms built in.
 #[derive(Parser)]
 #[command(name = "bonghwa", version, propagate_version = true)]
 pub struct Cli {
@@ -26,9 +26,11 @@ enum Command {
     /// Check or show the configuration that `serve` would use.
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// Query a running server with SQL or PromQL.
+    /// Query a running server with SQL, PromQL or LogQL.
     #[command(subcommand)]
     Query(commands::query::QueryCommand),
+    /// Print log lines as they arrive.
+    Tail(commands::logql::TailArgs),
     /// Inspect or verify blocks, the Parquet files that hold the data.
     #[command(subcommand)]
     Block(BlockCommand),
@@ -248,6 +250,7 @@ pub fn run(cli: Cli) -> Result<()> {
             Ok(())
         }
         Command::Query(command) => runtime()?.block_on(commands::query::run(command)),
+        Command::Tail(args) => runtime()?.block_on(commands::logql::tail(args)),
         Command::Check(command) => match commands::check::run(&command)? {
             0 => Ok(()),
             code => std::process::exit(code.into()),

@@ -195,6 +195,8 @@ pub struct Distributor {
     pub max_attributes: usize,
     /// Maximum nesting depth of arrays and maps. A record with deeper nesting is rejected.
     pub max_depth: usize,
+    /// Maximum size of a log line. A longer line is rejected.
+    pub max_line_bytes: Size,
     /// How far in the future a record's timestamp may be. A record with a later timestamp is rejected.
     pub max_future: Time,
     /// The label that identifies a high-availability group of Prometheus servers. It is stored with the series. Applies
@@ -205,6 +207,8 @@ pub struct Distributor {
     /// If the elected Prometheus server of a high-availability group sends nothing for this long, another one is
     /// elected.
     pub ha_failover: Time,
+    /// Fields of JSON and logfmt log lines that are also stored as attributes, such as `order_id`.
+    pub promote_log_fields: Vec<String>,
 }
 
 /// The ingester.
@@ -307,10 +311,12 @@ impl Default for Distributor {
             allowed_origins: Vec::new(),
             max_attributes: options.decode.attributes.count,
             max_depth: options.decode.max_depth,
+            max_line_bytes: Size(options.decode.max_line_bytes),
             max_future: Time(std::time::Duration::from_nanos(options.decode.max_future_ns as u64)),
             ha_cluster_label: options.replicas.labels.cluster.clone(),
             ha_replica_label: options.replicas.labels.replica.clone(),
             ha_failover: Time(options.replicas.failover_after),
+            promote_log_fields: Vec::new(),
         }
     }
 }
@@ -418,6 +424,7 @@ impl Config {
         options.decode.attributes.count = section.max_attributes;
         options.decode.labels.count = section.max_attributes;
         options.decode.max_depth = section.max_depth;
+        options.decode.max_line_bytes = section.max_line_bytes.0;
         options.decode.max_future_ns = section.max_future.0.as_nanos() as i64;
         let retention = self.retention.retention();
         options.max_age = MaxAge::new(move |tenant, signal| retention.longest(tenant.as_str(), signal));
@@ -426,6 +433,7 @@ impl Config {
         options.heartbeats = self.metrics.push_up.enabled.then_some(self.metrics.push_up.forget_after.0);
         options.span_metrics = self.metrics.span_metrics.options(self.ruler_options().pack.is_some());
         options.service_graph = self.metrics.service_graph.options();
+        options.log_fields.clone_from(&section.promote_log_fields);
         options.replicas =
             ReplicaOptions::new(&section.ha_cluster_label, &section.ha_replica_label, section.ha_failover.0);
         options

@@ -38,6 +38,10 @@ fn main() -> ExitCode {
         |thread: std::thread::JoinHandle<_>| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
     match command.map_err(anyhow::Error::from).and_then(join) {
         Ok(()) => ExitCode::SUCCESS,
+        // A reader such as `head` has closed the output.
+        Err(error) if error.downcast_ref().map(std::io::Error::kind) == Some(std::io::ErrorKind::BrokenPipe) => {
+            ExitCode::SUCCESS
+        }
         Err(error) => {
             eprintln!("bonghwa: {error:#}");
             ExitCode::FAILURE

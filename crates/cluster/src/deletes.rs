@@ -75,7 +75,8 @@ async fn tails(
     let catalog = view.current();
     let described = catalog.partitions(signal).map(|partition| async {
         let (name, watermark) = (partition.name.clone(), partition.watermark);
-        let request = v1::DescribeTailRequest { partition: name.clone(), tenant: tenant.to_owned(), watermark };
+        let request =
+            v1::DescribeTailRequest { partition: name.clone(), tenant: tenant.to_owned(), watermark, is_live: false };
         let tail = ingesters.describe_tail(request).await?;
         Ok::<_, RpcError>(tail.rows.is_some_and(|rows| rows.items > 0).then_some((name, tail.through)))
     });

@@ -62,6 +62,9 @@ struct DeleteText {
     /// The number of series, for a delete created through the Prometheus API. Output only.
     #[serde(skip_deserializing, skip_serializing_if = "is_zero")]
     series: usize,
+    /// The query of a delete that came through Loki's API.
+    #[serde(skip_deserializing, skip_serializing_if = "String::is_empty")]
+    logql: String,
     /// The start of the time range in Unix nanoseconds, inclusive. Defaults to no lower bound.
     #[serde(default)]
     start: Option<i64>,
@@ -76,8 +79,8 @@ struct DeleteText {
 impl From<&v1::Delete> for DeleteText {
     fn from(delete: &v1::Delete) -> Self {
         let mut selector = delete.selector.clone().unwrap_or_default();
-        if !selector.series.is_empty() {
-            // The guard attribute of a series delete is not a real condition, so hide it.
+        if !selector.series.is_empty() || !selector.logql.is_empty() {
+            // The guard attribute is not a real condition, so hide it.
             selector.attributes.clear();
         }
         DeleteText {
@@ -90,6 +93,7 @@ impl From<&v1::Delete> for DeleteText {
             max_severity: selector.max_severity,
             body_contains: selector.body_contains,
             series: selector.series.len(),
+            logql: selector.logql,
             start: Some(delete.min_time),
             end: Some(delete.max_time),
             created_at: delete.created_at,
@@ -111,7 +115,7 @@ impl DeleteText {
             min_severity: self.min_severity,
             max_severity: self.max_severity,
             body_contains: self.body_contains,
-            series: Vec::new(),
+            ..Default::default()
         };
         Ok(v1::Delete {
             id: 0,
@@ -121,6 +125,7 @@ impl DeleteText {
             min_time: self.start.unwrap_or(i64::MIN),
             max_time: self.end.unwrap_or(now),
             created_at: now,
+            not_before: 0,
         })
     }
 }

@@ -38,7 +38,9 @@ impl Worker<'_> {
     pub async fn run(&self, job: &Job) -> Result<RunReport, CompactorError> {
         let skipped = RunReport { skipped: 1, ..Default::default() };
         let Some(catalog) = self.commands.acquire(&job.lease).await? else { return Ok(skipped) };
-        let done = if job.blocks.iter().all(|block| catalog.block(&block.path) == Some(block)) {
+        // A delete may have come since the job was planned.
+        let is_free = |block| job.work == Work::Expire || !crate::plan::must_wait(&catalog, block, self.now);
+        let done = if job.blocks.iter().all(|block| catalog.block(&block.path) == Some(block) && is_free(block)) {
             self.replace(job, &catalog).await
         } else {
             Ok(skipped)
@@ -154,6 +156,7 @@ impl Worker<'_> {
             .map(|delete| Removal::of_delete(delete));
         let all = deletes.chain(rules.iter().map(|rule| rule.removal(self.now)));
         Removals::new(job.signal, all.filter(|removal| rows.iter().any(|rows| removal.may_match(rows))).collect())
+            .with_queries(bonghwa_streams::delete_query)
     }
 
     /// Opens the blocks in write order, because the last written sample wins for equal times. Blocks that fit into

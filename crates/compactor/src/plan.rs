@@ -67,6 +67,9 @@ pub fn plan(catalog: &Catalog, options: &CompactorOptions, now: i64) -> Vec<Job>
         planner.expire(&blocks);
         // A damaged block must not prevent the compaction of other blocks.
         planner.taken.extend(catalog.damaged_blocks().map(|(path, _)| path.to_owned()));
+        planner
+            .taken
+            .extend(blocks.iter().filter(|block| must_wait(catalog, block, now)).map(|block| block.path.clone()));
         planner.flushes(&blocks);
         planner.merges(&blocks);
         planner.rewrites(&blocks);
@@ -272,6 +275,11 @@ pub(crate) fn may_hold(block: &v1::Block, delete: &v1::Delete) -> bool {
     block.signal == delete.signal
         && delete.id > block.deletes_through
         && block.tenants.iter().any(|rows| rows.tenant == delete.tenant && removal.may_match(rows))
+}
+
+/// Returns whether a block may hold rows of a delete that can still be canceled. A rewrite would remove them.
+pub(crate) fn must_wait(catalog: &Catalog, block: &v1::Block, now: i64) -> bool {
+    catalog.deletes().any(|delete| delete.not_before > now && may_hold(block, delete))
 }
 
 /// Returns the approximate memory of a block's footer.

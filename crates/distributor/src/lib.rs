@@ -12,6 +12,7 @@ pub mod grpc;
 pub mod http;
 mod limits;
 mod local;
+mod log_fields;
 mod loki;
 mod metadata;
 mod metrics;

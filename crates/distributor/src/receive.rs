@@ -61,6 +61,8 @@ pub struct Options {
     /// An instance that pushes OTLP metrics gets a heartbeat (`up`) if its newest point is at most this old. `None`
     /// turns heartbeats off.
     pub heartbeats: Option<Duration>,
+    /// The fields of log bodies that are copied into attributes.
+    pub log_fields: Vec<String>,
     /// Options for span metrics. `None` turns them off.
     pub span_metrics: Option<CountingOptions>,
     /// Options for the service graph. `None` turns it off.
@@ -81,6 +83,7 @@ impl Default for Options {
             max_age: MaxAge::default(),
             replicas: ReplicaOptions::default(),
             heartbeats: Some(Duration::from_secs(3600)),
+            log_fields: Vec::new(),
             span_metrics: None,
             service_graph: None,
         }
@@ -349,6 +352,9 @@ impl Receiver {
         let outcome = Outcome { rejected: decoded.rejected, message: decoded.message(), ..Default::default() };
         let rows = decoded.batch.rows() as u64;
         if rows > 0 {
+            if let (Batch::Logs(logs), fields @ [_, ..]) = (&mut decoded.batch, &self.options.log_fields[..]) {
+                seam::in_place(|| crate::log_fields::promote(logs, fields));
+            }
             let pieces = decoded.batch.heap_bytes().div_ceil(PIECE_BYTES);
             if let Some(max_age) = heartbeats {
                 // The client did not send the heartbeats, so they affect neither limits nor deduplication ids.

@@ -1,13 +1,17 @@
-//! The functions that Prometheus and Alertmanager give their templates.
+//! The template functions of Prometheus and Alertmanager, and helpers that Loki's template functions also use.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::rc::Rc;
 
+use bonghwa_timeseries::re2;
 use chrono::DateTime;
 use chrono_tz::Tz;
 use gotmpl::{TemplateError, Value, url_encode};
 use regex::{Regex, RegexBuilder};
 
-use crate::{humanize, members, object, run, text, time};
+use crate::{humanize, layout, members, object, run, text, time};
 
 pub(crate) type Result<T = Value> = std::result::Result<T, String>;
 type Function = fn(Arguments<'_>) -> Result;
@@ -15,13 +19,17 @@ type Function = fn(Arguments<'_>) -> Result;
 /// The functions that are built into the `gotmpl` crate.
 const BUILT_IN: &str = "and call eq ge gt html js le len lt ne not or print printf println slice urlquery";
 
-const FUNCTIONS: &[(&str, Function)] = &[
-    ("$format", format),
+/// How many compiled regular expressions each thread keeps.
+const CACHED_REGEXES: usize = 64;
+
+/// The functions that the templates of Prometheus, Alertmanager and Loki all have.
+const SHARED: &[(&str, Function)] = &[("$format", format), ("$spend", spend), ("index", index), ("title", title)];
+
+pub(crate) const PROMETHEUS: Dialect = Dialect(&[
     ("$member", members::member),
     ("$print", print),
-    ("$spend", spend),
     ("args", args),
-    ("date", |a| Ok(text(time::format(&a.time(1)?, a.text(0)?)))),
+    ("date", |a| Ok(text(layout::format(&a.time(1)?, a.layout(0)?)))),
     ("externalURL", |_| Ok(Value::String(run::context(|context| context.external_url.clone())))),
     ("first", |a| a.list(0)?.first().cloned().ok_or_else(|| "the query has no result: use `with query`".into())),
     ("graphLink", |a| Ok(text(format!("/graph?g0.expr={}&g0.tab=0", url_encode(a.text(0)?))))),
@@ -30,7 +38,6 @@ const FUNCTIONS: &[(&str, Function)] = &[
     ("humanizeDuration", |a| Ok(text(humanize::duration(a.number(0)?)))),
     ("humanizePercentage", |a| Ok(text(humanize::four_digits(a.number(0)? * 100.0) + "%"))),
     ("humanizeTimestamp", humanize_timestamp),
-    ("index", index),
     ("join", join),
     ("label", |a| Ok(text(label(a.get(1)?, a.text(0)?)))),
     ("match", |a| Ok(Value::Bool(regex(a.text(0)?)?.is_match(a.text(1)?)))),
@@ -40,7 +47,7 @@ const FUNCTIONS: &[(&str, Function)] = &[
         Ok(run::context(|c| text(c.external_url.match_indices('/').nth(2).map_or("", |(at, _)| &c.external_url[at..]))))
     }),
     ("query", |a| run::query(a.text(0)?)),
-    ("reReplaceAll", replace_all),
+    ("reReplaceAll", |a| replace_all(a.text(0)?, a.text(2)?, a.text(1)?)),
     ("safeHtml", |a| Ok(object([("$safe", text(a.text(0)?))]))),
     ("safeUrl", |a| a.text(0).map(text)),
     ("since", |a| Ok(time::duration((now() - a.time(0)?.timestamp_millis()) as f64 / 1e3))),
@@ -50,31 +57,36 @@ const FUNCTIONS: &[(&str, Function)] = &[
     ("stripPort", |a| Ok(text(host(a.text(0)?)))),
     ("strvalue", |a| Ok(text(label(a.get(0)?, "__value__")))),
     ("tableLink", |a| Ok(text(format!("/graph?g0.expr={}&g0.tab=1", url_encode(a.text(0)?))))),
-    ("title", title),
     ("toDuration", |a| a.number(0).map(time::duration)),
     ("toLower", |a| Ok(text(a.text(0)?.to_lowercase()))),
     ("toTime", |a| Ok(time::time((a.number(0)? * 1e3) as i64))),
     ("toUpper", |a| Ok(text(a.text(0)?.to_uppercase()))),
     ("trimSpace", |a| Ok(text(a.text(0)?.trim()))),
-    ("tz", |a| Ok(time::in_zone(a.time(1)?.timestamp_millis(), a.text(0)?.parse().map_err(|_| "unknown time zone")?))),
+    ("tz", |a| Ok(time::value(a.time(1)?.with_timezone(&a.zone(0)?)))),
     ("urlQueryEscape", |a| Ok(text(url_encode(a.text(0)?)))),
     ("value", |a| a.get(0)?.field("Value").cloned().ok_or_else(|| "its argument is no sample".into())),
-];
+]);
 
-/// Returns an empty template that has all functions.
-pub(crate) fn registered() -> gotmpl::Template {
-    FUNCTIONS.iter().fold(gotmpl::Template::new(""), |template, &(name, function)| {
-        let named = move |error| if name.starts_with('$') { error } else { format!("{name}: {error}") };
-        template.func(name, move |arguments| function(Arguments(arguments)).map_err(|e| TemplateError::Exec(named(e))))
-    })
-}
+/// The set of template functions that a program such as Prometheus or Loki provides.
+#[derive(Clone, Copy)]
+pub(crate) struct Dialect(pub &'static [(&'static str, Function)]);
 
-pub(crate) fn exists(name: &str) -> bool {
-    BUILT_IN.split(' ').chain(FUNCTIONS.iter().map(|(name, _)| *name)).any(|known| known == name)
+impl Dialect {
+    /// Returns an empty template that has all functions.
+    pub fn registered(self) -> gotmpl::Template {
+        SHARED.iter().chain(self.0).fold(gotmpl::Template::new(""), |template, &(name, function)| {
+            let named = move |error| if name.starts_with('$') { error } else { format!("{name}: {error}") };
+            template.func(name, move |values| function(Arguments(values)).map_err(|e| TemplateError::Exec(named(e))))
+        })
+    }
+
+    pub fn has(self, name: &str) -> bool {
+        BUILT_IN.split(' ').chain(SHARED.iter().chain(self.0).map(|(name, _)| *name)).any(|known| known == name)
+    }
 }
 
 #[derive(Clone, Copy)]
-pub(crate) struct Arguments<'a>(&'a [Value]);
+pub(crate) struct Arguments<'a>(pub &'a [Value]);
 
 impl<'a> Arguments<'a> {
     pub fn get(self, at: usize) -> Result<&'a Value> {
@@ -94,6 +106,22 @@ impl<'a> Arguments<'a> {
         self.typed(at, "number", |v| v.as_float().or(time::as_seconds(v)).or_else(|| v.as_str()?.parse().ok()))
     }
 
+    pub fn integer(self, at: usize) -> Result<i64> {
+        self.typed(at, "integer", Value::as_int)
+    }
+
+    /// Reads an argument as a Go time layout. Each byte counts against the template's work limit.
+    pub fn layout(self, at: usize) -> Result<&'a str> {
+        self.text(at).and_then(|layout| run::spend(layout.len()).map(|()| layout))
+    }
+
+    pub fn zone(self, at: usize) -> Result<Tz> {
+        match self.text(at)? {
+            "" | "Local" => Ok(Tz::UTC),
+            name => name.parse().map_err(|_| "unknown time zone".into()),
+        }
+    }
+
     pub fn time(self, at: usize) -> Result<DateTime<Tz>> {
         self.typed(at, "time", time::as_time)
     }
@@ -111,7 +139,7 @@ fn now() -> i64 {
     run::context(|context| context.now)
 }
 
-/// Returns a value unchanged, and charges its size to the budget.
+/// Returns a value unchanged, and counts its size against the template's work limit.
 fn spend(a: Arguments<'_>) -> Result {
     let value = a.0.first().cloned().unwrap_or_else(|| text(""));
     run::spend_bytes(value.as_str().map_or(0, str::len)).map(|()| value)
@@ -125,7 +153,7 @@ fn print(a: Arguments<'_>) -> Result {
     }))
 }
 
-/// Checks the format of `printf`, in which each verb can repeat a long argument.
+/// Limits the number of `%` verbs in a `printf` format, because each verb can print a long argument again.
 fn format(a: Arguments<'_>) -> Result {
     match a.text(0)?.matches('%').count() {
         ..=64 => a.get(0).cloned(),
@@ -134,7 +162,7 @@ fn format(a: Arguments<'_>) -> Result {
 }
 
 fn args(a: Arguments<'_>) -> Result {
-    // Nested results could double in size with each call.
+    // Reject nested calls of `args`, because each call could double the size of the result.
     if a.0.iter().any(|value| value.field("arg0").is_some()) {
         return Err("an argument is itself a result of args: pass its parts".into());
     }
@@ -165,15 +193,43 @@ fn sort_by_label(a: Arguments<'_>) -> Result {
     Ok(Value::List(samples.into()))
 }
 
-fn regex(pattern: &str) -> Result<Regex> {
+fn regex(pattern: &str) -> Result<Rc<Regex>> {
+    thread_local! {
+        static CACHE: RefCell<BTreeMap<String, Result<Rc<Regex>>>> = RefCell::default();
+    }
+    // Count compilation as work even for a cached regex, so that hitting the work limit does not depend on the cache.
     run::spend(500 + pattern.len())?;
-    RegexBuilder::new(pattern).size_limit(1 << 20).build().map_err(|error| error.to_string())
+    CACHE.with_borrow_mut(|cache| {
+        cache.get(pattern).cloned().unwrap_or_else(|| {
+            if cache.len() >= CACHED_REGEXES {
+                cache.clear();
+            }
+            let built = RegexBuilder::new(&re2::translated(pattern)).size_limit(1 << 20).build();
+            cache.entry(pattern.into()).or_insert(built.map(Rc::new).map_err(|error| error.to_string())).clone()
+        })
+    })
 }
 
-fn replace_all(a: Arguments<'_>) -> Result {
-    let (pattern, replacement, subject) = (regex(a.text(0)?)?, a.text(1)?, a.text(2)?);
-    let references = replacement.matches('$').count();
-    run::spend_bytes(pattern.find_iter(subject).map(|found| replacement.len() + references * found.len()).sum())?;
+/// Returns the length of each regex match. Each search counts the remaining input against the template's work limit.
+fn matches(pattern: &Regex, subject: &str) -> impl Iterator<Item = Result<usize>> {
+    pattern.find_iter(subject).map(|found| run::spend(1 + (subject.len() - found.end()) / 1024).map(|()| found.len()))
+}
+
+pub(crate) fn count(a: Arguments<'_>) -> Result {
+    let pattern = regex(a.text(0)?)?;
+    matches(&pattern, a.text(1)?).map(|found| found.map(|_| 1)).sum::<Result<i64>>().map(Value::Int)
+}
+
+pub(crate) fn replace_all(pattern: &str, subject: &str, replacement: &str) -> Result {
+    let (pattern, references) = (regex(pattern)?, replacement.matches('$').count());
+    let mut added = 0;
+    for length in matches(&pattern, subject) {
+        added += replacement.len() + references * length?;
+        if added > run::MAX_BYTES {
+            break;
+        }
+    }
+    run::spend_bytes(added)?;
     Ok(text(pattern.replace_all(subject, replacement)))
 }
 

@@ -1,31 +1,35 @@
-//! Go templates as Prometheus and Alertmanager run them.
+//! Go templates as Prometheus and Alertmanager ([`Template`]) and Loki ([`LineTemplate`]) run them.
 //!
-//! The crate `gotmpl` parses and executes. This crate adds what Go gets from reflection (`members`), the functions of
-//! both programs (`functions`, `humanize`), and a budget that ends every template (`run`). It does so by rewriting the
-//! parsed tree (`rewrite`).
+//! The crate `gotmpl` parses and executes templates. This crate rewrites the parsed tree (`rewrite`) to add field
+//! access and methods (`members`), template functions (`functions`, `humanize`, `loki`), and a work limit (`run`).
 
 mod functions;
 mod humanize;
+mod layout;
+mod line;
+mod loki;
 mod members;
 mod rewrite;
 mod run;
 mod time;
+pub mod units;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 pub use gotmpl::Value;
-use gotmpl::parse::Parser;
+use gotmpl::parse::{ListNode, Parser, SmolStr};
 pub use humanize::duration;
+pub use line::LineTemplate;
 pub use time::time;
 
 /// The reason why a template could not be parsed or rendered.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// The template is wrong, or it failed.
+    /// The template is invalid, or failed during rendering.
     #[error("{0}")]
     Failed(String),
-    /// The template called `query`. Put the result into [`Context::answers`], and render it again.
+    /// The template called `query`. Put the query's result into [`Context::answers`], and render the template again.
     #[error("the query {0:?} was not answered")]
     Query(String),
 }
@@ -35,9 +39,9 @@ pub enum Error {
 pub struct Context {
     /// Escapes each value that the template prints. The template's own text stays as it is.
     pub escape: Option<fn(&str) -> String>,
-    /// What `externalURL` returns.
+    /// The URL that the template function `externalURL` returns.
     pub external_url: Arc<str>,
-    /// What `now` returns, in Unix milliseconds.
+    /// The time that the template function `now` returns, in Unix milliseconds.
     pub now: i64,
     /// The results of `query`, by expression.
     pub answers: Arc<BTreeMap<String, Value>>,
@@ -53,17 +57,15 @@ const MAIN: &str = "$main";
 impl Template {
     /// Parses a template.
     pub fn parse(text: &str) -> Result<Self, Error> {
-        static EMPTY: LazyLock<Template> = LazyLock::new(|| Template(functions::registered()));
+        static EMPTY: LazyLock<Template> = LazyLock::new(|| Template(functions::PROMETHEUS.registered()));
         EMPTY.with(text)
     }
 
     /// Parses a template that may call the named templates of this one.
     pub fn with(&self, text: &str) -> Result<Self, Error> {
-        let parsed = Parser::new(text, "{{", "}}").and_then(Parser::parse);
-        let (main, defined) = parsed.map_err(|error| Error::Failed(error.to_string()))?;
         let mut all = self.0.clone();
-        for (name, mut tree) in defined.into_iter().map(|d| (d.name, d.body)).chain([(MAIN.into(), main)]) {
-            rewrite::template(&mut tree).map_err(Error::Failed)?;
+        for (name, mut tree) in trees(text)? {
+            rewrite::template(&mut tree, functions::PROMETHEUS, &mut rewrite::Uses::default())?;
             all = all.add_parse_tree(&name, tree);
         }
         Ok(Template(all))
@@ -71,8 +73,21 @@ impl Template {
 
     /// Renders the template with this data.
     pub fn render(&self, data: &Value, context: &Context) -> Result<String, Error> {
-        run::within_budget(context, |out| self.0.execute_template_fmt(out, MAIN, data))
+        run::within_budget(context, None, |out| self.0.execute_template_fmt(out, MAIN, data))
     }
+}
+
+/// Parses a text into its named templates, followed by [`MAIN`].
+fn trees(text: &str) -> Result<Vec<(SmolStr, ListNode)>, Error> {
+    let parse =
+        |text: &str| Parser::new(text, "{{", "}}").and_then(Parser::parse).map_err(|e| Error::Failed(e.to_string()));
+    let (main, defined) = parse(text)?;
+    // `gotmpl` does not report a missing or extra `end`. To detect both, append an action, and check that it appears at
+    // the top level of the parsed tree.
+    if parse(&format!("{text} {{{{0}}}}"))?.0.nodes.len() <= parse(&format!("{text} "))?.0.nodes.len() {
+        return Err(Error::Failed("each if, range, with and define needs exactly one {{end}}".into()));
+    }
+    Ok(defined.into_iter().map(|d| (d.name, d.body)).chain([(MAIN.into(), main)]).collect())
 }
 
 /// Creates a template value from a string.

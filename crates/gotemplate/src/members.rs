@@ -1,4 +1,4 @@
-//! Fields, and the methods of Alertmanager's types: `Alerts`, `KV` and `Pairs`.
+//! Lets templates read fields, and call the methods of Alertmanager's types `Alerts`, `KV` and `Pairs`.
 
 use gotmpl::Value;
 

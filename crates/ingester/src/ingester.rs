@@ -139,7 +139,12 @@ impl IngesterClient for Ingester {
 
     async fn describe_tail(&self, request: v1::DescribeTailRequest) -> Result<v1::DescribeTailResponse, RpcError> {
         let tenant = tenant(&request.tenant)?;
-        self.partition(&request.partition)?.read(|head| head.describe(&tenant, request.watermark)).await
+        let partition = self.partition(&request.partition)?;
+        if request.is_live {
+            *partition.live_read.lock() = Some(seam::now());
+            return partition.read(|head| head.describe_new(&tenant, request.watermark)).await;
+        }
+        partition.read(|head| head.describe(&tenant, request.watermark)).await
     }
 
     async fn tail(

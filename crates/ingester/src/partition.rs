@@ -23,6 +23,8 @@ const PARTITION_SHARE: usize = 2;
 /// Flushed entries stay in memory for the grace period only while the heads use less than their memory limit divided by
 /// this number.
 const ROOMY: usize = 4;
+/// A live tail reads only heads, so flushed entries stay at least this long while one is open.
+const LIVE_GRACE: std::time::Duration = std::time::Duration::from_secs(1);
 
 struct Pending {
     id: Option<BatchId>,
@@ -44,6 +46,8 @@ pub(crate) struct Partition {
     pub loaded: watch::Sender<bool>,
     /// Allows one flush at a time, because the catalog would reject a second flush of the same range.
     pub flushing: tokio::sync::Mutex<()>,
+    /// When a live tail last asked for new rows.
+    pub live_read: parking_lot::Mutex<Option<tokio::time::Instant>>,
     view: Arc<ClusterView>,
     memory: Arc<HeadMemory>,
     options: Arc<IngesterOptions>,
@@ -73,6 +77,7 @@ impl Partition {
             head,
             group,
             flush_wanted: Arc::default(),
+            live_read: Default::default(),
             loaded: watch::Sender::new(false),
             flushing: tokio::sync::Mutex::default(),
             view,
@@ -210,7 +215,9 @@ impl Partition {
     /// their memory limit. Queries that still need them restart with a newer catalog.
     pub(crate) fn release_flushed(&self) {
         let roomy = self.memory.used() <= self.options.head_bytes / ROOMY;
-        self.head.release(if roomy { seam::now().checked_sub(self.options.grace) } else { None });
+        let is_followed = self.live_read.lock().is_some_and(|read| read.elapsed() < 5 * LIVE_GRACE);
+        let grace = roomy.then_some(self.options.grace).max(is_followed.then_some(LIVE_GRACE));
+        self.head.release(grace.and_then(|grace| seam::now().checked_sub(grace)));
     }
 
     fn overloaded(&self, why: &str) -> RpcError {

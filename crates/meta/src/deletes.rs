@@ -27,7 +27,8 @@ impl State {
         }
         self.last_delete += 1;
         delete.id = self.last_delete;
-        let change = v1::Change { deletes: vec![delete.clone()], ..Default::default() };
+        let change =
+            v1::Change { deletes: vec![delete.clone()], feature_level: delete.feature_level(), ..Default::default() };
         Ok(Done { change: Some(change), outcome: Some(Outcome::Delete(delete)) })
     }
 

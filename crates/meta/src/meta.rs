@@ -153,7 +153,9 @@ impl MetaClient for Meta {
         }
         self.machine.check()?;
         if let Some(node) = self.node_below(command.feature_level()) {
-            let message = format!("node {node} runs an older release, which cannot read alerts and rules: upgrade it");
+            let message = format!(
+                "node {node} runs an older release, which cannot read alerts, rules and LogQL deletes: upgrade it"
+            );
             let outcome = Some(v1::command_result::Outcome::Rejection(crate::reject::invalid(message)));
             return Ok(v1::CommandResult { version: self.machine.feed().version(), outcome });
         }

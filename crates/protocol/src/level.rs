@@ -3,7 +3,7 @@
 //! | Level | Adds |
 //! |---|---|
 //! | 0 | the first release |
-//! | 1 | `WriteRecords`, and version 3 of meta's snapshots; variants in the plans that queriers share |
+//! | 1 | `WriteRecords`, and version 3 of meta's snapshots; variants in the plans that queriers share; LogQL deletes |
 //!
 //! A node registers its level as one more entry of its `roles`. A field of its own would not work: a meta node of level
 //! 0 drops fields that it does not know, and its catalog would then differ from the catalogs of the others.
@@ -16,6 +16,8 @@ pub const OWN: u32 = RECORDS;
 pub const RECORDS: u32 = 1;
 /// The feature level from which queriers support variant columns.
 pub const VARIANTS: u32 = 1;
+/// The feature level from which nodes evaluate deletes that are written in LogQL.
+pub const LOGQL_DELETES: u32 = 1;
 
 const PREFIX: &str = "level-";
 
@@ -39,9 +41,17 @@ impl v1::Node {
 impl v1::Command {
     /// Returns the feature level that a node needs to read this command.
     pub fn feature_level(&self) -> u32 {
-        match self.kind {
+        match &self.kind {
             Some(v1::command::Kind::WriteRecords(_)) => RECORDS,
+            Some(v1::command::Kind::CreateDelete(v1::CreateDelete { delete: Some(delete) })) => delete.feature_level(),
             _ => 0,
         }
+    }
+}
+
+impl v1::Delete {
+    /// Returns the feature level that a node needs to carry out this delete.
+    pub fn feature_level(&self) -> u32 {
+        if self.selector.as_ref().is_some_and(|selector| !selector.logql.is_empty()) { LOGQL_DELETES } else { 0 }
     }
 }

@@ -2,8 +2,8 @@
 
 use http::{HeaderMap, header};
 
-/// Returns the offered media type that the Accept header prefers, or the first if it has no preference. Returns `None`
-/// if it accepts none.
+/// Returns the offered media type that the Accept header prefers. Without a preference, returns the first one offered.
+/// Returns `None` if the header accepts none of them.
 pub(crate) fn choose<'a>(headers: &HeaderMap, offered: &[&'a str]) -> Option<&'a str> {
     let accepted: Vec<&str> = headers.get_all(header::ACCEPT).iter().filter_map(|v| v.to_str().ok()).collect();
     let accepted = accepted.join(",");
@@ -12,7 +12,7 @@ pub(crate) fn choose<'a>(headers: &HeaderMap, offered: &[&'a str]) -> Option<&'a
     }
     let ranges: Vec<Range<'_>> = accepted.split(',').filter_map(Range::parse).collect();
     let quality = |media: &str| {
-        // RFC 9110, 12.5.1: the most specific range that matches counts.
+        // If several entries of the Accept header match a media type, the most specific one applies (RFC 9110, 12.5.1).
         let best = ranges.iter().filter(|r| r.matches(media)).max_by_key(|r| r.specificity());
         best.map_or(0.0, |range| range.quality)
     };

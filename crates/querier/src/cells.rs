@@ -178,7 +178,7 @@ fn float(value: f64, out: &mut Vec<u8>) {
     bonghwa_model::json::write_f64(out, value);
 }
 
-/// Writes RFC 3339. 64 bits of nanoseconds cover the years 1677 to 2262.
+/// Writes Unix nanoseconds as an RFC 3339 time. The year is always between 1677 and 2262.
 fn time(nanos: i64, out: &mut Vec<u8>) {
     let (seconds, fraction) = (nanos.div_euclid(1_000_000_000), nanos.rem_euclid(1_000_000_000));
     let (days, second) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));

@@ -35,7 +35,7 @@ impl ApiError {
         }
     }
 
-    /// Returns a plain text response, for callers who log the first line.
+    /// Returns the error as a plain text response, for clients that log the first line of the body.
     pub(crate) fn into_text(self) -> Response {
         let mut response = (self.status, format!("{}\n", self.message)).into_response();
         self.say_when(response.headers_mut());

@@ -1,10 +1,11 @@
-//! The querier's HTTP APIs: SQL, Prometheus' API, and traces by their id. It parses the request, lets `query` answer,
+//! The querier's HTTP APIs: SQL, Prometheus, Loki, and traces by their id. It parses the request, lets `query` answer,
 //! and writes the answer in the format that the caller accepts. No storage and no planning here.
 
 mod accept;
 mod cells;
 mod error;
 mod formats;
+mod loki;
 mod otlp_json;
 mod partial;
 mod prometheus;
@@ -23,6 +24,8 @@ use axum::routing::get;
 use bonghwa_cluster::ClusterView;
 use bonghwa_protocol::{IngesterClient, MetaClient};
 use bonghwa_query::Engine;
+
+pub use loki::Closing;
 
 /// The state that all routes share.
 #[derive(Clone)]
@@ -59,5 +62,5 @@ pub fn router(querier: Querier) -> Router {
             .route(&format!("{prefix}/api/v2/traces/{{id}}"), get(traces::v2));
     }
     router = router.route("/tempo/api/echo", get(|| async { "echo" }));
-    router.with_state(querier)
+    router.merge(loki::routes()).with_state(querier)
 }

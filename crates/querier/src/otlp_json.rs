@@ -1,6 +1,5 @@
-//! OTLP's JSON encoding of traces: ids in hex, 64-bit integers as text, enums as
-//! numbers, floats that JSON lacks as text (the OTLP specification's JSON Protobuf
-//! encoding). Fields at their default are left out.
+//! Encodes traces as OTLP JSON. Ids are hex, and enums are numbers. 64-bit integers, NaN and infinities are strings.
+//! Fields with default values are omitted.
 //!
 //! `opentelemetry-proto`'s own encoding turns NaN and infinities into null.
 
@@ -15,7 +14,7 @@ pub(crate) fn traces(data: &TracesData) -> Value {
     json!({ "resourceSpans": data.resource_spans.iter().map(resource_spans).collect::<Vec<_>>() })
 }
 
-/// An object from which fields at their default are left out.
+/// A JSON object that omits fields with default values.
 #[derive(Default)]
 struct Object(Map<String, Value>);
 
@@ -146,7 +145,7 @@ fn any_value(value: &AnyValue) -> Value {
         Some(V::KvlistValue(v)) => {
             json!({ "kvlistValue": { "values": v.values.iter().map(key_value).collect::<Vec<_>>() } })
         }
-        // An index into a table of strings, which only profiles have.
+        // The remaining value type is an index into a string table. Only OTLP profiles use it, so write an empty value.
         Some(_) => json!({}),
     }
 }

@@ -1,12 +1,12 @@
-//! Marks a partial answer with a header that names the missing parts. There are two causes. A partition's leader is
-//! unreachable, so its newest rows are missing. Or this querier's catalog copy is stale, so newer partitions and blocks
-//! are unknown. Blocks that the copy lists are never missing.
+//! Marks a partial answer with a header that says which data is missing. If a partition's leader is unreachable, its
+//! newest rows are missing. If this querier's catalog copy is stale, newer partitions and blocks are missing. Blocks
+//! that the copy lists are never missing.
 
 use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 
-/// Lists the missing parts, separated by commas. A complete answer does not have this header.
+/// The header that lists the data missing from a partial answer, separated by commas. Complete answers omit it.
 pub(crate) const PARTIAL: HeaderName = HeaderName::from_static("x-bonghwa-partial");
 
 /// The reasons why an answer may be incomplete.
@@ -30,14 +30,14 @@ impl Partial {
         let stale = self.stale.map(|age| format!("catalog of {} s ago", age.as_secs()));
         let names: Vec<String> = self.missing.iter().cloned().chain(stale).collect();
         if !names.is_empty() {
-            // The answer is marked as partial even if a name is not valid in a header.
+            // Set the header even if a partition's name has characters that HTTP headers do not allow.
             let names = HeaderValue::from_str(&names.join(", "));
             headers.insert(PARTIAL, names.unwrap_or(HeaderValue::from_static("unnamed")));
         }
         headers
     }
 
-    /// Returns a message that describes the missing parts. Empty if the answer is complete.
+    /// Returns a message that says which data is missing from the answer. Empty if the answer is complete.
     pub(crate) fn message(&self) -> String {
         let missing = (!self.missing.is_empty()).then(|| {
             format!("the newest rows of {} are missing, because no leader can be reached", self.missing.join(", "))

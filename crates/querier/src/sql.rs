@@ -41,7 +41,7 @@ async fn answer(querier: &Querier, headers: &HeaderMap, query: &str) -> Result<R
     let stale = querier.stale();
     let mixed = if matches!(format, Format::Json | Format::Ndjson) { Mixed::AsJson } else { Mixed::AsText };
     let mut answer = querier.engine.sql_with(&tenants, query, mixed).await?;
-    // The query may have waited for a permit, so staleness is checked both before and after it starts.
+    // The query may wait long for a permit, so the age of the catalog copy is checked before and after the wait.
     let partial = Partial { missing: std::mem::take(&mut answer.missing), stale: stale.max(querier.stale()) };
     let mut encoder = formats::Encoder::new(format, &answer.schema).map_err(QueryError::Internal)?;
     // Until the first bytes are sent, an error can still set the HTTP status.

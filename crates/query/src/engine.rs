@@ -19,6 +19,7 @@ use parking_lot::Mutex;
 use crate::admission::lifetime::Lifetime;
 use crate::admission::run::{Limits, Plan};
 use crate::distributed::{Distribution, Peers};
+use crate::loki::metric as logql;
 use crate::prometheus::language as promql;
 use crate::prometheus::series::{MetricsOptions, SeriesCache};
 use crate::range::language::Parse;
@@ -167,6 +168,7 @@ impl Engine {
             languages: BTreeMap::new(),
         }
         .with_language(promql::NAME, promql::parse)
+        .with_language(logql::NAME, logql::parse)
     }
 
     /// Registers another language, so that the engine can evaluate other queriers' shares in it.
@@ -180,6 +182,11 @@ impl Engine {
         let (store, footers, directory) = (self.store.clone(), self.footers.clone(), self.directory.clone());
         let distribution = Distribution::new(peers, store, footers, directory, &self.limits);
         Engine { distribution: Some(distribution), ..self }
+    }
+
+    /// Returns how long one query may take.
+    pub fn timeout(&self) -> Duration {
+        self.limits.timeout
     }
 
     pub(crate) fn distribution(&self) -> Option<&Distribution> {

@@ -7,6 +7,7 @@
 //! | [`sql`] | SQL over `logs`, `spans` and `metrics` |
 //! | [`range`] | steps, results cache and sharing, for any language of time series |
 //! | [`mod@prometheus`] | metrics as series, and PromQL |
+//! | [`loki`] | logs as streams, and LogQL |
 //! | [`trace`] | a trace by its id |
 //! | [`distributed`] | the other queriers, and SQL plans that they share |
 
@@ -14,6 +15,7 @@ mod admission;
 mod distributed;
 mod engine;
 mod error;
+mod loki;
 mod prometheus;
 mod range;
 mod sql;
@@ -27,6 +29,10 @@ pub use admission::answer::MetricsAnswer;
 pub use distributed::{Peers, WorkerDoor};
 pub use engine::{Engine, EngineOptions, SeriesLimits, SqlAnswer, TraceAnswer};
 pub use error::QueryError;
+pub use loki::counts::{Count, CountBy, CountsQuery, LineCounts, Listed};
+pub use loki::lines::{Direction, LinesQuery};
+pub use loki::live::{Positions, Round};
+pub use loki::scan::{Read, Scanned};
 pub use prometheus::api::{Cardinality, MetadataByName, SeriesQuery};
 pub use prometheus::samples::SeriesSamples;
 pub use prometheus::series::{Counts, Exemplar, Exemplars, Metadata, MetricsOptions, Promoted, PushUp};

@@ -7,6 +7,7 @@ use arrow_array::Array;
 use arrow_cast::display::{ArrayFormatter, FormatOptions};
 use async_trait::async_trait;
 use bonghwa_cluster::StoredTenants;
+use bonghwa_logql::Metric;
 use bonghwa_model::{Signal, TenantId, TenantSet};
 use bonghwa_promql::Query;
 use bonghwa_query::{Caching, Engine, QueryError};
@@ -21,6 +22,9 @@ const MAX_TABLE_BYTES: usize = 32 << 20;
 pub(crate) trait Source: Send + Sync {
     /// Evaluates a PromQL query. Returns the result, and whether it is partial.
     async fn promql(&self, query: &Arc<Query>, params: Params) -> Result<(Value, bool), String>;
+
+    /// Like `promql`, for a metric query of LogQL.
+    async fn logql(&self, query: &Arc<Metric>, params: Params) -> Result<(Value, bool), String>;
 
     async fn sql(&self, query: &str) -> Result<Rows, String>;
 }
@@ -76,6 +80,12 @@ impl Source for Reader {
         let tenants = self.tenants(&[Signal::Metrics])?;
         let answer = self.data.engine.promql(&tenants, query.clone(), params, Duration::MAX, Caching::Off).await;
         let (answer, missing) = answer.map_err(|error| error.to_string())?.into_parts();
+        Ok((answer.value, !missing.is_empty()))
+    }
+
+    async fn logql(&self, query: &Arc<Metric>, params: Params) -> Result<(Value, bool), String> {
+        let answer = self.data.engine.logql(&self.tenants(&[Signal::Logs])?, query.clone(), params, Caching::Off).await;
+        let (answer, missing) = answer.map_err(|error| error.to_string())?.0.into_parts();
         Ok((answer.value, !missing.is_empty()))
     }
 

@@ -27,7 +27,7 @@ mod operators;
 mod plain;
 pub mod plan;
 mod quote;
-mod re2;
+pub mod re2;
 mod span;
 
 pub use error::{Error, ParseError};
@@ -39,7 +39,7 @@ pub use eval::{
 pub use functions::{Function, Signature};
 pub use histogram::{Bucket, CUSTOM_BUCKETS, Histogram, Incompatible, Joined, ResetHint};
 pub use labels::{Labels, LabelsBuilder, METRIC_NAME, is_label_name, is_metadata};
-pub use matcher::{MatchOp, Matcher, ValuePart, anchored_regex};
+pub use matcher::{MatchOp, Matcher, ValuePart, anchored_regex, unanchored_regex};
 pub use operators::{AggregateOp, BinaryOp, Card, Grouping, Matching, Type, Widening};
-pub use quote::{quote, quoted_label};
+pub use quote::{quote, quoted_label, unquote};
 pub use span::Span;

@@ -137,6 +137,18 @@ pub fn anchored_regex(pattern: &str) -> Result<Regex, String> {
     anchored(pattern).map(|pattern| pattern.regex.clone())
 }
 
+/// Compiles an RE2 pattern that may match anywhere in a text. Its program may take up to 2 MiB.
+pub fn unanchored_regex(pattern: &str) -> Result<Regex, String> {
+    let translated = re2::translated(pattern);
+    if re2::repeats_twice(&translated) {
+        return Err(format!("invalid nested repetition operator in {pattern:?}"));
+    }
+    RegexBuilder::new(&translated).size_limit(2 << 20).build().map_err(|error| match error {
+        regex::Error::CompiledTooBig(_) => "the regular expression is too large: use fewer repetitions".to_owned(),
+        error => error.to_string(),
+    })
+}
+
 /// A cache of compiled patterns. Dashboards repeat their patterns, and compiling one takes longer than a small query.
 #[derive(Default)]
 struct Patterns(Mutex<HashMap<String, Arc<Pattern>>>);

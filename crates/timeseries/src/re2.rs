@@ -5,7 +5,7 @@ use std::str::Chars;
 
 /// Rewrites a pattern so that it keeps its RE2 meaning. A `{` that starts no repetition is literal. Classes such as
 /// `\d` are ASCII only. Brackets have no nested classes or set operators.
-pub(crate) fn translated(pattern: &str) -> String {
+pub fn translated(pattern: &str) -> String {
     let mut out = String::with_capacity(pattern.len());
     let mut rest = pattern.chars().peekable();
     while let Some(c) = rest.next() {

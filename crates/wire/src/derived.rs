@@ -127,7 +127,7 @@ pub struct KeySnapshot<'a, C: Counters> {
     /// If set, a zero sample is written at this time (Unix nanoseconds), so that queries see the first counts as an
     /// increase.
     pub zero: Option<i64>,
-    /// Whether to end the series, because no matching span has arrived for too long.
+    /// Whether to end the group's series, because the group has received no spans for too long.
     pub ends: bool,
 }
 

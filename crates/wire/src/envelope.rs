@@ -308,7 +308,7 @@ impl Times {
         Times { now: options.now_ns, max_future: options.max_future_ns, earliest, latest }
     }
 
-    /// Checks that a record's timestamp is neither too old nor too far in the future. 0 gets no special treatment.
+    /// Checks that a record's timestamp is neither too old nor too far in the future. A timestamp of 0 is read as 1970.
     #[inline(always)]
     pub fn check(&self, nanos: u64, field: &str) -> Result<i64> {
         if (self.earliest..=self.latest).contains(&nanos) {

@@ -64,7 +64,7 @@ fn is_named(resource: &Resource) -> bool {
 #[inline]
 pub(crate) fn may_be_called_so(name: &[u8]) -> bool {
     let is_letter = |byte: &u8| byte.is_ascii_alphanumeric();
-    // Return early unless the name's first letters match. This cheap check rules out most names.
+    // Return early unless the first letters of the metric name are `up`. This cheap check rules out most names.
     let Some(start) = name.iter().position(is_letter).filter(|at| name[*at..].starts_with(METRIC.as_bytes())) else {
         return false;
     };

@@ -33,7 +33,7 @@ pub(crate) struct MetricSink<'a> {
     sender: u128,
     /// The index in the batch and the hash of the metric that is being decoded.
     metric: (u32, u128),
-    /// Whether the current metric's name may become `up`. If so, it must not have the label reserved for heartbeats.
+    /// Whether the metric's Prometheus name may be `up`. Such a metric must not have the label reserved for heartbeats.
     like_heartbeats: bool,
 }
 
@@ -153,7 +153,7 @@ fn read_header(bytes: &[u8]) -> Result<(Header<'_>, &[u8])> {
         }
     }
     if matches!(header.data, metric::sum | metric::histogram | metric::exponential_histogram) {
-        // Read histograms with the schema of `Sum` too, because these messages use the same field numbers.
+        // The schema of `Sum` also works for histograms, because their protobuf messages use the same field numbers.
         let mut c = Cursor::new(data, &sum::MESSAGE);
         while c.more() {
             match c.tag()? {

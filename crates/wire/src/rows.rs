@@ -82,7 +82,7 @@ impl<'a> Rows<'a> {
         self.dropped_ids = mark.dropped_ids;
     }
 
-    /// Copies text into the arena.
+    /// Copies a string into the batch's text buffer.
     ///
     /// Validating each short string as UTF-8 would be the largest cost of decoding. So the first pass only checks that
     /// no string begins inside a character. All text is then validated at once. If that fails, the request is decoded
@@ -141,7 +141,7 @@ impl<'a> Rows<'a> {
         if let Some(entry) = self.sequence.get_mut(self.position) {
             *entry = (key, id);
         } else {
-            // Keys are read in order, so `push` stores this one at the right index.
+            // Attribute keys are read in order, so appending caches this key at its position within the record.
             self.sequence.push((key, id));
         }
         Ok(id)

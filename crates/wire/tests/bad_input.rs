@@ -154,7 +154,7 @@ fn log_records_lose_invalid_ids_and_nothing_else() {
     assert_eq!((batch.trace_id[1], batch.span_id[1]), ([7; 16], [0; 8]));
 }
 
-/// In JSON too, an id that is not hex affects only its own record.
+/// In a JSON request, an id that is not valid hex affects only its own record.
 #[test]
 fn json_ids_that_are_no_hex() {
     let log = r#"{"resourceLogs":[{"scopeLogs":[{"logRecords":[{"traceId":"no hex","body":{"stringValue":"x"}}]}]}]}"#;

@@ -18,7 +18,12 @@ async fn through_a_collector_that_was_set_up_for_loki_tempo_and_prometheus() -> 
         .file("collector.yaml", &config.replace("@TEMPO@", &server.otlp_grpc()).replace("@LOKI@", &server.url("")))?;
     let _collector =
         Program::start(tools::installed("story/collector/otelcol")?, &[format!("--config={config}")], &otlp).await?;
-    fails_and_recovers(&world, &server, &format!("http://{otlp}"), "app_", "exported_job").await?;
+    let trace = fails_and_recovers(&world, &server, &format!("http://{otlp}"), "app_", "exported_job").await?;
+    // Dashboards for the `loki` exporter expect its labels, and its JSON around the body.
+    for filter in ["attributes_exception_message=`no rate`", &format!("traceid=`{trace}` | resources_cluster=`dev`")] {
+        let stream = "{exporter=`OTLP`, job=`checkout`, level=`ERROR`}";
+        finds_the_error(&server, &format!("{stream} | json | {filter} | line_format `{{{{.body}}}}`")).await?;
+    }
     let query = server.url("/api/v1/query?query=target_info or app_target_info");
     answers(&query, &[r#""exported_job":"checkout""#, r#""cluster":"dev""#]).await?;
     server.stop().await
@@ -39,6 +44,12 @@ async fn straight_from_the_agent() -> Result<()> {
 
 async fn start(world: &World, more: &str) -> Result<Server> {
     world.server(&format!("tenancy: single\nruler: {{ {GROUP}, pack: {{ error_window: 12s }} }}\n{more}")).await
+}
+
+/// Checks that a LogQL query returns the service's error line.
+async fn finds_the_error(server: &Server, query: &str) -> Result<()> {
+    let answer = send(client().get(server.url("/loki/api/v1/query_range")).query(&[("query", query)])).await?;
+    has(&answer, &[r#","No rate for <monthly> 요금"]"#]).context(query.to_owned())
 }
 
 /// Returns the id of the failed request's trace. The service is dead afterwards.
@@ -76,6 +87,8 @@ async fn fails_and_recovers(world: &World, server: &Server, otlp: &str, prefix: 
         .and_then(|row| row["trace_id"].as_str().map(str::to_owned))
         .context("no line")?;
     has(&message.text, &[&trace])?;
+    let filters = format!("detected_level=`error` | trace_id=`{trace}` | exception_message=`no rate`");
+    finds_the_error(server, &format!("{{service_name=`checkout`}} |= `요금` | {filters}")).await?;
     answers(&server.url(&format!("/api/traces/{trace}")), &["GET /trade"]).await?;
     // The last three are what the rule pack reads.
     for metric in [

@@ -1,11 +1,12 @@
-//! A block's metadata beyond Parquet's: its catalog entry, and filters that show which granules may hold a token or a
-//! trace id.
+//! A block's metadata beyond Parquet's: its catalog entry, and filters that show which granules may hold a token, a
+//! trace id or any text.
 //!
 //! This data is stored between the last row group and Parquet's page index, where other readers ignore it. The filters
 //! come first, then a [`Directory`], which the file's key-value metadata points to.
 
 mod build;
 mod filter;
+pub(crate) mod grams;
 mod tokens;
 
 use bonghwa_model::Signal;
@@ -82,6 +83,9 @@ pub(crate) struct Directory {
     /// Whether the block has a [`crate::checksums`].
     #[prost(bool, tag = "5")]
     pub has_checksums: bool,
+    /// Only blocks of logs have a gram index. Small blocks and those of the first release have none.
+    #[prost(message, optional, tag = "6")]
+    pub grams: Option<grams::GramIndex>,
 }
 
 /// The location and checksum of a block's directory.

@@ -76,10 +76,14 @@ impl AttributeOutput {
         })
     }
 
+    pub fn is_copy(&self) -> bool {
+        matches!(self.sources[..], [Source::Column { value_type, .. }] if value_type == self.value_type)
+    }
+
     pub fn build(&self, arrays: &Arrays) -> Result<ArrayRef, BlockError> {
         match &self.sources[..] {
             [] => return Ok(new_null_array(&self.value_type.data_type(), arrays.rows)),
-            [Source::Column { index, value_type }] if *value_type == self.value_type => {
+            [Source::Column { index, .. }] if self.is_copy() => {
                 return Ok(Arc::clone(arrays.get(*index)?));
             }
             _ => {}

@@ -128,6 +128,24 @@ impl Mapping {
         &self.schema
     }
 
+    /// Returns the physical columns that become logical columns unchanged, and are used for nothing else.
+    pub fn only_copied(&self) -> BTreeSet<usize> {
+        let mut converted = BTreeSet::new();
+        for output in &self.outputs {
+            match output {
+                Output::Copy(_) => {}
+                Output::Attribute(attribute) if attribute.is_copy() => {}
+                output => output.needs(&mut converted),
+            }
+        }
+        &self.needed - &converted
+    }
+
+    /// Makes the logical columns, with one value for each physical row.
+    pub fn columns(&self, arrays: &Arrays) -> Result<Vec<ArrayRef>, BlockError> {
+        self.outputs.iter().map(|output| output.build(arrays)).collect()
+    }
+
     /// Makes the logical rows. Metric samples outside `range` are left out.
     pub fn apply(&self, arrays: &Arrays, range: &RangeInclusive<i64>) -> Result<RecordBatch, BlockError> {
         let expansion = match self.times {

@@ -52,7 +52,9 @@ impl Footer {
         if size < 12 {
             return Err(BlockError::damaged(path, format!("{size} bytes are too few for a Parquet file")));
         }
-        let end = size - (size / 64).clamp(MIN_TAIL, MAX_TAIL).min(size)..size;
+        // Logs have large pages, so their page index is a smaller share of the block.
+        let share = if path.as_ref().starts_with("logs/") { 256 } else { 64 };
+        let end = size - (size / share).clamp(MIN_TAIL, MAX_TAIL).min(size)..size;
         if let Some(cache) = cache
             && let Some(tail) = cache.get(path, &end).await
             && let Ok(footer) = Self::read(object.clone(), size, tail).await

@@ -2,6 +2,7 @@
 
 mod cache;
 mod footer;
+mod logs;
 mod metrics;
 mod numbers;
 mod object;

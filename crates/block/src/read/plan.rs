@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bonghwa_model::{Signal, TenantId};
 use bonghwa_protocol::v1;
 use hashbrown::HashSet;
+use parquet::arrow::arrow_reader::ArrowReaderMetadata;
 
 use super::predicate::{Op, Predicate, Scalar};
 use super::prune::{Meet, Resolved, Test, keep_granules, leaf, meet};
@@ -38,7 +39,7 @@ pub struct PruneStats {
     pub row_groups_by_service: usize,
     /// Row groups left out because no granule holds the trace ids.
     pub row_groups_by_trace_id: usize,
-    /// Row groups left out because no granule holds the tokens.
+    /// Row groups left out because no granule holds the tokens or the needles.
     pub row_groups_by_tokens: usize,
     /// Row groups left out because of other columns' bounds.
     pub row_groups_by_statistics: usize,
@@ -80,6 +81,9 @@ pub struct ScanPlan {
     pub(super) range: RangeInclusive<i64>,
     pub(super) ids: Option<IdTest>,
     pub(super) metric_names: Option<Arc<[String]>>,
+    /// Replaces the footer's Arrow types.
+    pub(super) metadata: Option<ArrowReaderMetadata>,
+    pub(super) is_one_batch: bool,
 }
 
 /// The trace ids that a scan selects. Other rows are skipped without decoding.
@@ -116,7 +120,7 @@ pub(super) struct PlannedRowGroup {
 }
 
 impl PlannedRowGroup {
-    fn any(&self) -> bool {
+    pub fn any(&self) -> bool {
         self.granules.contains(&true)
     }
 
@@ -161,6 +165,8 @@ impl BlockReader {
         let predicate = &request.predicate;
         Ok(ScanPlan {
             stats: pruned.stats,
+            metadata: None,
+            is_one_batch: false,
             mapping: mapping.map_err(|e| e.at(&self.path))?,
             row_groups: pruned.row_groups,
             range: predicate.min_time..=predicate.max_time,
@@ -223,10 +229,11 @@ impl BlockReader {
             let hashes: Vec<Vec<u64>> = ids.iter().map(|id| vec![hash_trace_id(id)]).collect();
             stats.row_groups_by_trace_id = self.filter(&mut row_groups, FilterKind::TraceIds, &hashes).await?;
         }
+        stats.row_groups_by_tokens = self.filter_by_needles(&mut row_groups, &predicate.needles).await?;
         wanted.sort_unstable();
         wanted.dedup();
         if !wanted.is_empty() {
-            stats.row_groups_by_tokens = self.filter(&mut row_groups, FilterKind::Tokens, &[wanted]).await?;
+            stats.row_groups_by_tokens += self.filter(&mut row_groups, FilterKind::Tokens, &[wanted]).await?;
         }
         for row_group in &row_groups {
             stats.granules_kept += row_group.granules.iter().filter(|kept| **kept).count();
@@ -279,7 +286,16 @@ impl BlockReader {
                 row_group.granules = vec![true; row_group.rows.div_ceil(footer.directory.granule_rows as usize)];
             }
         }
-        Ok(ScanPlan { stats, mapping, row_groups, range: i64::MIN..=i64::MAX, ids: None, metric_names: None })
+        Ok(ScanPlan {
+            stats,
+            mapping,
+            row_groups,
+            range: i64::MIN..=i64::MAX,
+            ids: None,
+            metric_names: None,
+            metadata: None,
+            is_one_batch: false,
+        })
     }
 
     /// Drops row groups and granules whose bounds fail a test. Returns the number of dropped row groups.

@@ -23,6 +23,8 @@ pub struct Predicate {
     /// span; or in a text attribute of the row or its resource. Numbers and booleans
     /// have no tokens: ask for them with a comparison.
     pub tokens: Vec<String>,
+    /// A log record's body contains one text of each list. ASCII letters may have either case.
+    pub needles: Vec<Vec<String>>,
     /// Comparisons that must all be true.
     pub comparisons: Vec<Comparison>,
 }
@@ -36,6 +38,7 @@ impl Default for Predicate {
             metric_names: None,
             trace_ids: None,
             tokens: Vec::new(),
+            needles: Vec::new(),
             comparisons: Vec::new(),
         }
     }

@@ -11,7 +11,7 @@ type Result<T> = std::result::Result<T, BlockError>;
 impl Predicate {
     /// Converts the predicate to a protobuf message.
     pub fn to_proto(&self) -> v1::ScanPredicate {
-        let Predicate { min_time, max_time, services, metric_names, trace_ids, tokens, comparisons } = self;
+        let Predicate { min_time, max_time, services, metric_names, trace_ids, tokens, needles, comparisons } = self;
         let ids = |ids: &Vec<[u8; 16]>| ids.iter().map(|id| Bytes::copy_from_slice(id)).collect();
         v1::ScanPredicate {
             min_time: *min_time,
@@ -20,6 +20,7 @@ impl Predicate {
             trace_ids: trace_ids.as_ref().map(|trace_ids| v1::ScanTraceIds { ids: ids(trace_ids) }),
             metric_names: metric_names.clone().map(|names| v1::ScanMetricNames { names }),
             tokens: tokens.clone(),
+            needles: needles.iter().map(|texts| v1::ScanNeedles { texts: texts.clone() }).collect(),
             comparisons: comparisons.iter().map(write_comparison).collect(),
         }
     }
@@ -36,6 +37,7 @@ impl Predicate {
             metric_names: predicate.metric_names.map(|metrics| metrics.names),
             trace_ids: predicate.trace_ids.map(ids).transpose()?,
             tokens: predicate.tokens,
+            needles: predicate.needles.into_iter().map(|needles| needles.texts).collect(),
             comparisons: comparisons.collect::<Result<_>>()?,
         })
     }
@@ -129,6 +131,7 @@ mod tests {
                 services: Some(Vec::new()),
                 trace_ids: Some(vec![[1; 16], [2; 16]]),
                 tokens: vec!["word".into()],
+                needles: vec![vec!["either".into(), "or".into()]],
                 comparisons: comparisons.collect(),
             },
         ] {

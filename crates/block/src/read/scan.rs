@@ -106,7 +106,8 @@ impl BlockReader {
         let path = self.path.clone();
         let object = self.object.clone();
         let schema = footer.metadata().file_metadata().schema_descr_ptr();
-        let mut builder = ParquetRecordBatchStreamBuilder::new_with_metadata(object, footer.arrow.clone())
+        let metadata = plan.metadata.as_ref().unwrap_or(&footer.arrow).clone();
+        let mut builder = ParquetRecordBatchStreamBuilder::new_with_metadata(object, metadata)
             .with_row_groups(plan.row_groups.iter().map(|r| r.index).collect())
             .with_projection(ProjectionMask::roots(&schema, read.iter().copied()))
             .with_batch_size(self.batch_size(plan, needed));
@@ -156,6 +157,9 @@ impl BlockReader {
 
     /// Parquet rows per batch. The number is smaller if samples are read, since a series has many.
     fn batch_size(&self, plan: &ScanPlan, needed: &BTreeSet<usize>) -> usize {
+        if plan.is_one_batch {
+            return plan.stats.rows_selected.max(1);
+        }
         let tenants = &self.footer.block.tenants;
         let (rows, items) = tenants.iter().fold((0, 0), |(rows, items), t| (rows + t.rows, items + t.items));
         let per_row = items.checked_div(rows).unwrap_or(1).max(1);

@@ -74,10 +74,12 @@ impl Gate {
 
     /// Returns the tenants of a request with `tenancy: single`. A caller still reads only the tenants that it may read.
     fn of_one_team(&self, needs: Needs, request: &Request) -> Option<HeaderValue> {
-        // PromQL labels each series with its tenant if it reads several, so it gets only those that have metrics.
-        let path = request.uri().path();
-        let signals =
-            if path.ends_with("/sql") || path.contains("/traces/") { &Signal::ALL[..] } else { &[Signal::Metrics] };
+        // PromQL and LogQL label each series with its tenant if they read several, so they get only those with their data.
+        let signals = match request.uri().path() {
+            path if path.starts_with("/loki/") => &[Signal::Logs][..],
+            path if path.ends_with("/sql") || path.contains("/traces/") => &Signal::ALL,
+            _ => &[Signal::Metrics],
+        };
         let mut tenants =
             self.stored.get().filter(|_| needs == Needs::Read).map(|stored| stored.with(signals)).unwrap_or_default();
         if let Some(callers) = self.callers.as_ref().map(Watched::current) {

@@ -52,13 +52,13 @@ impl Address {
         };
         let response = request.send().await.with_context(|| format!("no server answers at {}", self.address))?;
         let status = response.status();
-        if status.is_success() {
+        if status.is_success() || status == reqwest::StatusCode::SWITCHING_PROTOCOLS {
             return Ok(response);
         }
         let text = response.text().await.unwrap_or_default();
         let message = serde_json::from_str::<Value>(&text)
             .ok()
             .and_then(|v| Some(v.get("error").unwrap_or(&v).as_str()?.to_owned()));
-        bail!("{status}: {}", message.unwrap_or(text));
+        bail!("{status}: {}", message.unwrap_or(text).trim_end());
     }
 }

@@ -37,7 +37,7 @@ pub struct PromqlArgs {
     #[arg(long, requires = "start")]
     step: Option<String>,
     /// How to print the answer.
-    #[arg(long, value_enum, default_value_t = Output::Table)]
+    #[arg(long, short, value_enum, default_value_t = Output::Table)]
     output: Output,
     #[command(flatten)]
     address: Address,
@@ -71,22 +71,26 @@ pub async fn run(args: PromqlArgs) -> Result<()> {
         return Ok(writeln!(out, "{text}")?);
     }
     let answer: Value = serde_json::from_str(&text).context("the answer is no JSON")?;
+    print_warnings(&answer);
+    table::print(&rows(&answer["data"])?)
+}
+
+pub(super) fn print_warnings(answer: &Value) {
     for (kind, key) in [("warning", "warnings"), ("info", "infos")] {
         for sentence in answer[key].as_array().into_iter().flatten().filter_map(Value::as_str) {
             eprintln!("{kind}: {}", printable(sentence));
         }
     }
-    table::print(&rows(&answer["data"])?)
 }
 
 /// Formats text as one line without control characters.
-fn printable(text: &str) -> String {
+pub(super) fn printable(text: &str) -> String {
     let of_char = |c: char| if c.is_control() { c.escape_debug().collect() } else { vec![c] };
     text.chars().flat_map(of_char).collect()
 }
 
 /// Converts a time to a format that the server accepts.
-fn moment(text: &str, now: i64) -> Result<String> {
+pub(super) fn moment(text: &str, now: i64) -> Result<String> {
     let Some(rest) = text.strip_prefix("now") else { return Ok(text.to_owned()) };
     let before = match rest.strip_prefix('-') {
         Some(duration) => parse_duration(duration).map_err(|error| anyhow!("{text:?} is no time: {error}"))?,
@@ -105,7 +109,7 @@ fn usual_step(start: &str, end: &str) -> Result<String> {
     Ok((((end - start) as i64) / STEPS).max(1).to_string())
 }
 
-fn rows(data: &Value) -> Result<Vec<Row>> {
+pub(super) fn rows(data: &Value) -> Result<Vec<Row>> {
     let result = &data["result"];
     let series = || result.as_array().into_iter().flatten();
     let rows = match data["resultType"].as_str() {

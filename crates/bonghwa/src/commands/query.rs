@@ -7,8 +7,8 @@ use clap::{Subcommand, ValueEnum};
 use futures::StreamExt;
 
 use super::client::Address;
-use super::promql;
 use super::table::{self, Row};
+use super::{logql, promql};
 
 /// A query language.
 #[derive(Subcommand)]
@@ -18,13 +18,15 @@ pub enum QueryCommand {
         /// For example: SELECT time, body FROM logs ORDER BY time DESC LIMIT 10
         query: String,
         /// How to print the answer.
-        #[arg(long, value_enum, default_value_t = Output::Table)]
+        #[arg(long, short, value_enum, default_value_t = Output::Table)]
         output: Output,
         #[command(flatten)]
         address: Address,
     },
     /// Evaluate PromQL over metrics, at one time or over a range.
     Promql(promql::PromqlArgs),
+    /// Search logs, or evaluate a metric query over them.
+    Logql(logql::QueryArgs),
 }
 
 /// Output formats.
@@ -45,6 +47,7 @@ pub async fn run(command: QueryCommand) -> Result<()> {
     let (query, output, address) = match command {
         QueryCommand::Sql { query, output, address } => (query, output, address),
         QueryCommand::Promql(args) => return promql::run(args).await,
+        QueryCommand::Logql(args) => return logql::query(args).await,
     };
     let accept = match output {
         Output::Table | Output::Ndjson => "application/x-ndjson",

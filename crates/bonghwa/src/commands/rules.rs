@@ -40,6 +40,9 @@ pub async fn run(command: RulesCommand) -> Result<()> {
             for path in files.concat() {
                 let (file, name) = (RuleFile::load(&path), path.display());
                 println!("{name}: valid rules: {}", file.count());
+                for group in file.logql_groups() {
+                    println!("{name}: group {group:?} reads logs; if it is PromQL, add `language: promql`");
+                }
                 file.problems.iter().for_each(|problem| println!("{name}: error: {problem}"));
                 for alert in file.without_runbook() {
                     println!("{name}: warning: {alert} has no runbook: add the annotation runbook_url");

@@ -20,17 +20,17 @@ pub struct Query {
     pub total_memory_bytes: Size,
     /// Maximum number of queries that run at once on one node. Further queries wait.
     pub concurrent: usize,
-    /// Maximum number of series that one PromQL query may read. A query that needs more fails. Each series uses about
+    /// Maximum number of series that one metric query may read. A query that needs more fails. Each series uses about
     /// half a KiB of `query.memory_bytes`.
     pub max_series: u64,
-    /// Maximum number of samples that one PromQL query may read. A query that needs more fails. Each sample uses 16
+    /// Maximum number of samples that one metric query may read. A query that needs more fails. Each sample uses 16
     /// bytes of `query.memory_bytes`. Samples between the windows of two steps do not count.
     pub max_samples: u64,
     /// Size of the memory cache for block footers and indexes.
     pub footer_cache_bytes: Size,
     /// Size of the memory cache for the labels of recently read series. 0 turns it off.
     pub series_cache_bytes: Size,
-    /// Size of the results cache, from which a repeated PromQL range query reuses past steps. 0 turns it off.
+    /// Size of the results cache, from which a repeated metric range query reuses past steps. 0 turns it off.
     pub results_cache_bytes: Size,
     /// Size of the memory cache for recently read parts of blocks. 0 turns it off.
     pub cache_memory_bytes: Size,
@@ -43,7 +43,7 @@ pub struct Query {
     pub distributed: bool,
     /// Stored bytes per querier in a distributed table scan. A scan of N times this size is split over N queriers.
     pub distributed_bytes: Size,
-    /// Samples per querier in a distributed PromQL query. Evaluating the default number takes tens of milliseconds,
+    /// Samples per querier in a distributed metric query. Evaluating the default number takes tens of milliseconds,
     /// while calling another querier takes a few. Range queries are split by time if possible. Other queries are split
     /// by series, if an aggregation or a long range makes the partial results small.
     pub distributed_samples: u64,

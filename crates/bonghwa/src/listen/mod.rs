@@ -12,6 +12,8 @@ use std::time::Duration;
 
 use axum::Router;
 use bonghwa_cluster::seam;
+use bonghwa_querier::Closing;
+use futures::FutureExt;
 use http_body_util::BodyExt;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -94,7 +96,11 @@ async fn serve(
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!(%error, "TCP_NODELAY");
     }
-    let service = service_fn(|request| {
+    let stopping = stopped.clone();
+    let service = service_fn(|mut request: http::Request<_>| {
+        if request.headers().contains_key(http::header::UPGRADE) {
+            request.extensions_mut().insert(closing(&connection, stopping.clone()));
+        }
         let (busy, answer) = (connection.busy(), router.clone().oneshot(unread::read_to_the_end(request, &connection)));
         // The connection is busy for as long as the answer's body exists.
         let hold = move |error| {
@@ -105,8 +111,9 @@ async fn serve(
     });
     let mut builder = Builder::new(TokioExecutor::new());
     builder.http1().timer(TokioTimer::new()).header_read_timeout(NEXT_HEAD);
-    let mut serving =
-        std::pin::pin!(builder.serve_connection(TokioIo::new(socket::Socket(stream, connection.clone())), service));
+    let mut serving = std::pin::pin!(
+        builder.serve_connection_with_upgrades(TokioIo::new(socket::Socket(stream, connection.clone())), service)
+    );
     let silent = async {
         seam::sleep(FIRST_HEAD).await;
         !connection.was_used()
@@ -124,4 +131,17 @@ async fn serve(
     while seam::timeout(patience, &mut serving).await.is_err()
         && connection.idle_for().is_none_or(|idle| idle < patience)
     {}
+}
+
+/// An upgraded connection outlives `serve`. It counts as busy until its handler drops this signal.
+fn closing(connection: &Arc<Connection>, mut stopped: watch::Receiver<bool>) -> Closing {
+    let (busy, connection) = (connection.busy(), connection.clone());
+    let signal = async move {
+        let _busy = busy;
+        tokio::select! {
+            () = connection.evicted.notified() => {}
+            _ = stopped.wait_for(|stop| *stop) => {}
+        }
+    };
+    Closing(signal.boxed().shared())
 }

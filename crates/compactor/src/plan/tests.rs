@@ -175,6 +175,7 @@ fn deletes_and_retention() {
         min_time,
         max_time,
         created_at: 0,
+        not_before: 0,
     };
     let options = CompactorOptions::default();
     let block = || compacted("c", 1, "a", DAY, DAY + 10);

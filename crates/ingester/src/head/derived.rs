@@ -94,6 +94,17 @@ impl Head {
         Ok(v1::DescribeTailResponse { through, rows })
     }
 
+    /// Summarizes the tenant's rows after the position of a live tail. The summary that queries share stays as it is.
+    pub(crate) fn describe_new(&self, tenant: &TenantId, position: u64) -> Result<v1::DescribeTailResponse, TailError> {
+        let (kept, mut describer) = (self.beyond(tenant, self.derived(tenant).epoch, position)?, Describer::default());
+        if position < kept.after {
+            return Err(TailError::Stale);
+        }
+        kept.pieces.iter().for_each(|(_, piece)| describer.add_piece(piece));
+        let rows = (describer.items() > 0).then(|| describer.finish(tenant));
+        Ok(v1::DescribeTailResponse { through: kept.through.max(position), rows })
+    }
+
     /// Reads the tenant's requested series from the series index.
     pub(crate) fn series(
         &self,

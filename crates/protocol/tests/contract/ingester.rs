@@ -42,8 +42,12 @@ async fn appends_are_seen_by_the_tail(client: &dyn IngesterClient) {
     for (position, tenant) in [(1, &a), (2, &b), (3, &a), (4, &a)] {
         assert_eq!(client.append("logs-0001", tenant, batch(10)).await, Ok(position));
     }
-    let describe =
-        |tenant: &str| v1::DescribeTailRequest { partition: "logs-0001".into(), tenant: tenant.into(), watermark: 1 };
+    let describe = |tenant: &str| v1::DescribeTailRequest {
+        partition: "logs-0001".into(),
+        tenant: tenant.into(),
+        watermark: 1,
+        is_live: false,
+    };
     let described = client.describe_tail(describe("a")).await.unwrap();
     assert_eq!((described.through, described.rows.unwrap().items), (4, 2));
     assert_eq!(client.describe_tail(describe("c")).await.unwrap().rows, None);
@@ -80,6 +84,7 @@ async fn large_batches_pass(client: &dyn IngesterClient) {
 }
 
 async fn check_stale(client: &dyn IngesterClient) {
-    let request = v1::DescribeTailRequest { partition: "logs-0001".into(), tenant: "a".into(), watermark: 1 };
+    let request =
+        v1::DescribeTailRequest { partition: "logs-0001".into(), tenant: "a".into(), watermark: 1, is_live: false };
     assert_eq!(client.describe_tail(request).await.unwrap_err().kind, RpcErrorKind::StaleWatermark);
 }

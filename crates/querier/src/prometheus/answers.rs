@@ -13,27 +13,26 @@ use serde_json::json;
 use crate::error::ApiError;
 use crate::partial::Partial;
 
-/// Answers with up to this many values are written inline. Larger ones would block other requests.
+/// Answers with more values than this are written on a separate thread, so that they do not block other requests.
 const FEW: usize = 4096;
 /// The approximate size of one value and its timestamp in the response, in bytes.
 const VALUE_BYTES: usize = 32;
-/// The maximum number of annotations of each kind, as in Prometheus.
+/// The maximum number of warnings, and of info messages, in a response. Prometheus has the same limit.
 const MOST_ANNOTATIONS: usize = 10;
 /// How the body of an answer begins.
-const START: &str = r#"{"status":"success","data":"#;
+pub(crate) const START: &str = r#"{"status":"success","data":"#;
 
 /// The warning for a truncated answer.
 const TRUNCATED: &str = "results truncated due to limit";
 
 /// The options for writing a query response.
-#[derive(Clone, Copy)]
 pub(crate) struct Shape {
     /// The time of scalars and vectors, in milliseconds.
     pub(crate) time: i64,
     /// The maximum number of series. 0 means no limit.
     pub(crate) limit: usize,
     /// The query statistics to report.
-    pub(crate) stats: Option<Told>,
+    pub(crate) stats: Option<serde_json::Value>,
 }
 
 /// The query statistics to report.
@@ -107,8 +106,8 @@ pub(crate) async fn query(answer: Answer, shape: Shape, partial: &Partial) -> Re
         let mut body = String::with_capacity(START.len() + (values + 8) * VALUE_BYTES);
         body += &format!(r#"{START}{{"resultType":"{}","result":"#, kind(&answer.value));
         value(&mut body, &answer.value, shape.time, shown);
-        if let Some(told) = shape.stats {
-            body += &format!(r#","stats":{}"#, stats(&answer.stats, told));
+        if let Some(stats) = shape.stats {
+            body += &format!(r#","stats":{stats}"#);
         }
         body.push('}');
         body
@@ -116,7 +115,7 @@ pub(crate) async fn query(answer: Answer, shape: Shape, partial: &Partial) -> Re
     Ok(envelope(body.await?, warnings, infos, partial))
 }
 
-/// Returns the first annotations, and how many more there are.
+/// Truncates a list of warnings or info messages, and adds a note that says how many were omitted.
 fn shortened(all: &[String], kind: &str) -> Vec<String> {
     let mut shown: Vec<String> = all.iter().take(MOST_ANNOTATIONS).cloned().collect();
     if all.len() > MOST_ANNOTATIONS {
@@ -125,7 +124,7 @@ fn shortened(all: &[String], kind: &str) -> Vec<String> {
     shown
 }
 
-fn envelope(mut body: String, mut warnings: Vec<String>, infos: Vec<String>, partial: &Partial) -> Response {
+pub(crate) fn envelope(mut body: String, mut warnings: Vec<String>, infos: Vec<String>, partial: &Partial) -> Response {
     if !partial.is_whole() {
         warnings.push(format!("the answer is partial: {}", partial.message()));
     }
@@ -209,14 +208,14 @@ fn float(out: &mut String, time: i64, value: f64) {
     out.push_str("\"]");
 }
 
-fn stats(stats: &Stats, Told { steps, preparing, queued, evaluating }: Told) -> serde_json::Value {
+pub(crate) fn stats(stats: &Stats, Told { steps, preparing, queued, evaluating }: Told) -> serde_json::Value {
     let mut samples = json!({
         "totalQueryableSamples": stats.steps.iter().map(|(_, samples)| samples).sum::<u64>(),
         "peakSamples": stats.peak_points,
         "series": stats.series,
     });
     if let Some((start, end, step)) = steps {
-        // Cached steps read no samples.
+        // Steps that came from the results cache report zero samples read.
         let taken: HashMap<i64, u64> = stats.steps.iter().copied().collect();
         let times = (0..).map(|number| start + number * step.max(1)).take_while(|time| *time <= end);
         let of = |time: i64| json!([time as f64 / 1e3, taken.get(&time).copied().unwrap_or(0)]);
@@ -225,7 +224,7 @@ fn stats(stats: &Stats, Told { steps, preparing, queued, evaluating }: Told) -> 
     json!({
         "timings": {
             "evalTotalTime": (preparing + evaluating).as_secs_f64(),
-            // Sorting is part of the evaluation.
+            // The time for sorting is included in the evaluation time.
             "resultSortTime": 0.0,
             "queryPreparationTime": preparing.as_secs_f64(),
             "innerEvalTime": evaluating.as_secs_f64(),

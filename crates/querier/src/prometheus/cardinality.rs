@@ -19,11 +19,11 @@ use crate::error::ApiError;
 use crate::partial::Partial;
 use crate::{Querier, request};
 
-/// The default window in milliseconds. It equals the length of Prometheus' head.
+/// The default time range for counting series, in milliseconds. Prometheus keeps about this much data in memory.
 const WINDOW_MS: i64 = 2 * 3_600_000;
-/// The default and maximum length of Mimir's lists.
+/// The default and maximum of the `limit` parameter in Mimir's cardinality endpoints.
 const MIMIR: (usize, usize) = (20, 500);
-/// The default and maximum length of Prometheus' lists.
+/// The default and maximum of the `limit` parameter in Prometheus' `status/tsdb` endpoint.
 const TSDB: (usize, usize) = (10, 10_000);
 
 /// Builds the query for the series in the requested time window.
@@ -55,7 +55,7 @@ fn size(counts: &Counts) -> usize {
     counts.values().map(HashMap::len).sum()
 }
 
-/// Returns a response in Mimir's format, which has no envelope.
+/// Builds a response in Mimir's format, without the usual `status` and `data` wrapper.
 fn bare(body: String, partial: &Partial) -> Response {
     (partial.header(), [(header::CONTENT_TYPE, "application/json")], body).into_response()
 }

@@ -1,5 +1,5 @@
-//! `admin/tsdb/delete_series` records a delete of series in a time range in the catalog. Queries then skip those
-//! samples, and compaction removes them from blocks.
+//! The endpoint `admin/tsdb/delete_series` records in the catalog which series and time range to delete. Queries then
+//! skip those samples, and compaction removes them from blocks.
 
 use std::time::Duration;
 
@@ -57,14 +57,14 @@ async fn delete_of(querier: &Querier, tenant: &TenantId, query: SeriesQuery, cre
     let (found, missing) = found.map_err(ApiError::prometheus)?.into_parts();
     let partial = Partial { missing, stale: stale.max(querier.stale()) };
     if !partial.is_whole() {
-        // Series in unreachable partitions would not be deleted.
+        // Refuse the delete if a partition is unreachable, because its series would be missed.
         let message =
             format!("nothing was deleted, because not all series can be seen: {}; try again", partial.message());
         return Err(ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", message));
     }
     let nanos = |millis: i64| millis.saturating_mul(1_000_000);
     let found: Vec<u128> = found.into_iter().collect();
-    // If a chunk fails, the earlier chunks stay deleted. Repeating the request deletes the rest.
+    // Series are deleted in groups. If a group fails, earlier groups stay deleted, and a retry deletes the rest.
     for some in found.chunks(v1::Selector::MOST_SERIES) {
         let delete = v1::Delete {
             tenant: tenant.to_string(),
@@ -80,12 +80,19 @@ async fn delete_of(querier: &Querier, tenant: &TenantId, query: SeriesQuery, cre
     Ok(())
 }
 
-async fn create(querier: &Querier, delete: v1::Delete) -> Result<(), ApiError> {
+pub(crate) async fn create(querier: &Querier, delete: v1::Delete) -> Result<(), ApiError> {
+    followed(querier, create_delete(&querier.view, &*querier.ingesters, &*querier.meta, delete).await).await
+}
+
+/// Waits until this node's catalog copy shows the result of a command.
+pub(crate) async fn followed(
+    querier: &Querier,
+    done: Result<v1::CommandResult, impl ToString>,
+) -> Result<(), ApiError> {
     let unavailable = |message: String| {
         ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", format!("{message}: try again"))
     };
-    let created = create_delete(&querier.view, &*querier.ingesters, &*querier.meta, delete).await;
-    let result = created.map_err(|error| unavailable(error.to_string()))?;
+    let result = done.map_err(|error| unavailable(error.to_string()))?;
     if let Some(Outcome::Rejection(rejection)) = result.outcome {
         let status = match rejection.reason() {
             v1::RejectionReason::Conflict => StatusCode::CONFLICT,
@@ -94,5 +101,5 @@ async fn create(querier: &Querier, delete: v1::Delete) -> Result<(), ApiError> {
         return Err(ApiError::new(status, "bad_data", rejection.message));
     }
     let seen = querier.view.wait_for_version(result.version, FOLLOW).await;
-    seen.map(drop).map_err(|error| unavailable(format!("the delete holds, but is not seen here yet ({error})")))
+    seen.map(drop).map_err(|error| unavailable(format!("the change holds, but is not seen here yet ({error})")))
 }

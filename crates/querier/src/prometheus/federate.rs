@@ -19,7 +19,7 @@ use crate::{Querier, request};
 
 /// The maximum age of a sample. It equals Prometheus' lookback.
 const LOOKBACK_MS: i64 = 300_000;
-/// The scraper adds this label to series that lack it, unless it is present with an empty value.
+/// A scraping Prometheus adds its own `instance` label to series without one. Sending an empty value prevents that.
 const INSTANCE: &str = "instance";
 
 /// A series, and its latest sample.

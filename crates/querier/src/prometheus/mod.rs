@@ -1,14 +1,14 @@
 //! Prometheus' HTTP API, at the root and under `/prometheus`.
 
-mod answers;
+pub(crate) mod answers;
 mod cardinality;
-mod delete;
+pub(crate) mod delete;
 mod exemplars;
 mod federate;
 mod labels;
 mod metadata;
-mod params;
-mod query;
+pub(crate) mod params;
+pub(crate) mod query;
 mod remote_read;
 mod status;
 mod syntax;

@@ -75,7 +75,7 @@ impl Params {
         self.get(name).map(read).transpose()
     }
 
-    /// Returns how long the caller waits.
+    /// Returns the query's time limit, from the `timeout` parameter.
     pub(crate) fn timeout(&self) -> Result<Duration, ApiError> {
         let timeout = self.duration("timeout")?.map(|millis| Duration::from_millis(millis.max(0) as u64));
         Ok(timeout.unwrap_or(Duration::MAX))

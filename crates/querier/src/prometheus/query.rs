@@ -19,7 +19,7 @@ use crate::partial::Partial;
 use crate::{Querier, request};
 
 /// The maximum number of points per series, as in Prometheus.
-const MOST_POINTS: i64 = 11_000;
+pub(crate) const MOST_POINTS: i64 = 11_000;
 
 /// Evaluates a query at a single time.
 pub(crate) async fn instant(State(querier): State<Querier>, request: Request<Body>) -> Result<Response, ApiError> {
@@ -67,14 +67,14 @@ async fn answer(querier: &Querier, params: &Params, mut evaluated: Evaluated) ->
     let (queued, evaluating) = answer.took;
     if let Some(wanted) = params.get("stats") {
         let steps = Some(steps).filter(|_| wanted == "all");
-        shape.stats = Some(Told { steps, preparing, queued, evaluating });
+        shape.stats = Some(answers::stats(&answer.answer.stats, Told { steps, preparing, queued, evaluating }));
     }
     let partial = Partial { missing: answer.missing, stale: stale.max(querier.stale()) };
     answers::query(answer.answer, shape, &partial).await
 }
 
 /// `Cache-Control: no-store` bypasses the results cache.
-fn caching(headers: &HeaderMap) -> Caching {
+pub(crate) fn caching(headers: &HeaderMap) -> Caching {
     let values = headers.get_all(CACHE_CONTROL).iter().filter_map(|value| value.to_str().ok());
     let no_store = values.flat_map(|value| value.split(',')).any(|one| one.trim().eq_ignore_ascii_case("no-store"));
     if no_store { Caching::Off } else { Caching::Allowed }

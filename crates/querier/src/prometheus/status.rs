@@ -9,7 +9,7 @@ use crate::partial::Partial;
 /// Returns build information. Grafana assumes Prometheus unless the server calls itself Mimir.
 pub(crate) async fn build() -> Response {
     let build = json!({
-        // The version of Prometheus whose API and language this is.
+        // The Prometheus version whose API and PromQL Bonghwa implements.
         "version": "3.0.0",
         "revision": env!("CARGO_PKG_VERSION"),
         "branch": "",

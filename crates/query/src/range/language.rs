@@ -38,6 +38,11 @@ pub(crate) trait Language: Compile + Send + Sync {
         Margins::default()
     }
 
+    /// Returns whether a slice of the series is less work than all of them. If not, a query is shared only by time.
+    fn reads_slices(&self) -> bool {
+        true
+    }
+
     /// Returns a hash of the settings that affect results. Queriers share a query only if their hashes are equal.
     fn settings(&self, _: &Engine) -> u64 {
         0

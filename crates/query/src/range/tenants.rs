@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bonghwa_model::TenantId;
 use bonghwa_timeseries::{Labels, Matcher};
 
-const TENANT_LABEL: &str = "__tenant_id__";
+pub(crate) const TENANT_LABEL: &str = "__tenant_id__";
 
 /// Adds the tenant label, for queries that read several tenants.
 pub(crate) fn with_tenant(labels: &Labels, tenant: &TenantId) -> Labels {

@@ -24,7 +24,7 @@ impl Deleted {
         };
         let deletes: Vec<_> = deletes.into_iter().map(with_removal).collect();
         let removals = deletes.iter().map(|(_, removal)| removal.clone()).collect();
-        Deleted { deletes, removals: Removals::new(signal, removals) }
+        Deleted { deletes, removals: Removals::new(signal, removals).with_queries(bonghwa_streams::delete_query) }
     }
 
     pub(crate) fn deletes(&self) -> impl Iterator<Item = &v1::Delete> {

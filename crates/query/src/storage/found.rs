@@ -29,6 +29,8 @@ pub(crate) struct Found {
     pub daily: bool,
     /// The samples are heartbeats whose silences are not filled in yet.
     pub heartbeats: bool,
+    /// The samples are sorted, and all of them count even if their times repeat. Log lines give such samples.
+    pub keeps_repeats: bool,
     /// The samples arrived by OTLP.
     pub pushed: bool,
     /// The counter's start times, if they were requested.
@@ -109,7 +111,7 @@ impl Found {
 
     /// Sorts the samples by time and sums deltas. If two samples have the same time, the one read last wins.
     pub fn finish(&mut self) {
-        if !self.times.is_sorted_by(|a, b| a < b) {
+        if !self.keeps_repeats && !self.times.is_sorted_by(|a, b| a < b) {
             let mut samples: Vec<(i64, f64)> =
                 std::mem::take(&mut self.times).into_iter().zip(self.values.drain(..)).collect();
             samples.sort_by_key(|sample| sample.0);

@@ -3,6 +3,7 @@
 
 use arrow_schema::{DataType, Field};
 use bonghwa_block::{self as block, Column, Comparison, Op, Predicate, Scalar, ValueType};
+use bonghwa_logql::needles::{self, Needles};
 use bonghwa_model::Signal;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::expr::{Between, InList, Like, ScalarFunction};
@@ -97,6 +98,7 @@ fn and(a: Predicate, b: Predicate) -> Predicate {
         metric_names: both(a.metric_names, b.metric_names),
         trace_ids: both(a.trace_ids, b.trace_ids),
         tokens,
+        needles: [a.needles, b.needles].concat(),
         comparisons,
     }
 }
@@ -116,6 +118,7 @@ fn or(a: Predicate, b: Predicate) -> Predicate {
         metric_names: either(a.metric_names, b.metric_names),
         trace_ids: either(a.trace_ids, b.trace_ids),
         tokens: a.tokens.into_iter().filter(|token| b.tokens.contains(token)).collect(),
+        needles: needles::either([a.needles, b.needles]),
         comparisons: a.comparisons.into_iter().filter(|c| b.comparisons.contains(c)).collect(),
     }
 }
@@ -132,6 +135,43 @@ fn either<T: PartialEq>(a: Option<Vec<T>>, b: Option<Vec<T>>) -> Option<Vec<T>> 
 
 impl Columns<'_> {
     fn expression(&self, expr: &Expr) -> Predicate {
+        let mut predicate = self.condition(expr);
+        predicate.needles.extend(self.needles(expr).unwrap_or_default());
+        predicate
+    }
+
+    /// Returns the texts that a log body must contain to pass a filter.
+    fn needles(&self, expr: &Expr) -> Option<Needles> {
+        let constant = |expr| literal(expr).and_then(text);
+        let (subject, needles) = match expr {
+            Expr::Like(Like { negated: false, expr, pattern, escape_char, case_insensitive }) => {
+                let parts = constant(pattern)?.split(['%', '_', '\\', escape_char.unwrap_or('\\')]);
+                let of =
+                    |part: &str| if *case_insensitive { needles::ignoring_case(part) } else { vec![vec![part.into()]] };
+                (&**expr, parts.filter(|part| !part.is_empty()).flat_map(of).collect())
+            }
+            Expr::BinaryExpr(BinaryExpr { left, op: Operator::RegexMatch, right }) => {
+                (&**left, needles::of_regex(constant(right)?))
+            }
+            Expr::BinaryExpr(BinaryExpr { left, op: Operator::RegexIMatch, right }) => {
+                (&**left, needles::of_regex(&format!("(?i){}", constant(right)?)))
+            }
+            Expr::ScalarFunction(call) => match (call.name(), &call.args[..]) {
+                ("contains" | "starts_with" | "ends_with", [subject, part]) => {
+                    (subject, vec![vec![constant(part)?.into()]])
+                }
+                (functions::HAS_TOKEN, [subject, words]) => {
+                    (subject, words::of_text(constant(words)?).into_iter().map(|word| vec![word]).collect())
+                }
+                ("regexp_like", [subject, pattern]) => (subject, needles::of_regex(constant(pattern)?)),
+                _ => return None,
+            },
+            _ => return None,
+        };
+        (self.column(subject)?.column == Column::Base("body")).then_some(needles)
+    }
+
+    fn condition(&self, expr: &Expr) -> Predicate {
         match expr {
             Expr::BinaryExpr(BinaryExpr { left, op: Operator::And, right }) => {
                 and(self.expression(left), self.expression(right))

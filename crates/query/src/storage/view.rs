@@ -198,7 +198,7 @@ async fn describe(
 ) -> Result<Described, RpcError> {
     let watermark = partition.watermark;
     let tenant = tenant.as_str().to_owned();
-    let request = v1::DescribeTailRequest { partition: partition.name.clone(), tenant, watermark };
+    let request = v1::DescribeTailRequest { partition: partition.name.clone(), tenant, watermark, is_live: false };
     let asking = async {
         let leader = directory.leader_of(&partition.name)?;
         let answer = leader.describe_tail(request.clone()).await?;

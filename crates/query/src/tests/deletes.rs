@@ -16,6 +16,7 @@ fn delete(id: u64, signal: Signal, selector: v1::Selector) -> v1::Delete {
         min_time: i64::MIN,
         max_time: i64::MAX,
         created_at: 0,
+        not_before: 0,
     }
 }
 

@@ -282,6 +282,7 @@ async fn workers_see_the_same_tenants_and_the_same_deletes() {
             min_time: i64::MIN,
             max_time: i64::MAX,
             created_at: 0,
+            not_before: 0,
         })
         .await;
     for (tenants, count) in [("a", 240), ("b", 440), ("a|b", 680), ("nobody", 0)] {

@@ -141,6 +141,7 @@ async fn whatever_changes_is_seen_at_once() {
         min_time: START + 30 * MINUTE,
         max_time: START + 40 * MINUTE,
         created_at: 0,
+        not_before: 0,
     };
     // Each case: the event, whether it changes the result, and whether everything is cached again afterwards.
     for (event, changes, settles) in [

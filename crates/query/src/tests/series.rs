@@ -223,6 +223,7 @@ async fn deleted_samples_are_left_out_of_each() {
         min_time: START + min * SECOND,
         max_time: START + max * SECOND,
         created_at: 0,
+        not_before: 0,
     };
     // The deletes cover the first block, then both blocks. They never cover the tail, which came later.
     for (min, max) in [(2, 4), (5, 25), (25, 100)] {

@@ -229,6 +229,7 @@ async fn others_fold_the_same_tenants_and_the_same_deletes() {
         min_time: START + 2 * 3600 * SECOND,
         max_time: START + 9 * 3600 * SECOND,
         created_at: 0,
+        not_before: 0,
     };
     let mut answers = Vec::new();
     for deleted in [false, true] {

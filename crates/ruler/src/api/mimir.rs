@@ -1,4 +1,5 @@
-//! Mimir's APIs that set a tenant's rule groups and its Alertmanager configuration.
+//! Mimir's APIs that set a tenant's rule groups and its Alertmanager configuration. Loki's ruler API has the same
+//! form, and keeps its groups apart.
 
 use std::collections::BTreeMap;
 
@@ -16,10 +17,15 @@ use crate::rules::{GroupSpec, Provenance, PublishedGroup};
 use crate::store::{CONFIGS, GROUPS, TenantConfig};
 
 pub(super) fn routes() -> Routes {
+    let groups = Routes::new()
+        .route("/", get(get_groups))
+        .route("/{namespace}", get(get_groups).post(set_group).delete(delete_groups))
+        .route("/{namespace}/{group}", get(get_groups).delete(delete_groups));
+    let of_loki = groups.clone().layer(axum::Extension(Provenance::LokiApi));
     Routes::new()
-        .route("/mimir/prometheus/config/v1/rules", get(get_groups))
-        .route("/mimir/prometheus/config/v1/rules/{namespace}", get(get_groups).post(set_group).delete(delete_groups))
-        .route("/mimir/prometheus/config/v1/rules/{namespace}/{group}", get(get_groups).delete(delete_groups))
+        .nest("/mimir/prometheus/config/v1/rules", groups)
+        .nest("/loki/api/v1/rules", of_loki.clone())
+        .nest("/api/prom/rules", of_loki)
         .route("/mimir/api/v1/alerts", get(get_config).post(set_config).delete(delete_config))
 }
 
@@ -34,7 +40,7 @@ fn groups(call: &Call, place: &Place) -> Result<Vec<PublishedGroup>, Refusal> {
     let mut groups: Vec<_> = call.tenants.iter().flat_map(|tenant| GROUPS.of(&call.catalog, tenant)).collect();
     let fits = |wanted: &Option<String>, name: &String| wanted.as_ref().is_none_or(|wanted| wanted == name);
     groups.retain(|g| {
-        g.provenance == Provenance::Api && fits(&place.namespace, &g.namespace) && fits(&place.group, &g.spec.name)
+        g.provenance == call.provenance && fits(&place.namespace, &g.namespace) && fits(&place.group, &g.spec.name)
     });
     groups.sort_by(|a, b| a.spec.name.cmp(&b.spec.name));
     if groups.is_empty() && place.namespace.is_some() { Err(not_found("rule group")) } else { Ok(groups) }
@@ -42,7 +48,11 @@ fn groups(call: &Call, place: &Place) -> Result<Vec<PublishedGroup>, Refusal> {
 
 async fn get_groups(call: Call, Path(place): Path<Place>) -> Answer {
     let mut namespaces: BTreeMap<String, Vec<GroupSpec>> = BTreeMap::new();
-    for group in groups(&call, &place)? {
+    for mut group in groups(&call, &place)? {
+        if call.provenance == Provenance::LokiApi && group.spec.is_logql() {
+            // Loki's clients do not know this key.
+            group.spec.language = None;
+        }
         namespaces.entry(group.namespace).or_default().push(group.spec);
     }
     if place.group.is_some() { as_yaml(&namespaces.values().flatten().next()) } else { as_yaml(&namespaces) }
@@ -50,14 +60,14 @@ async fn get_groups(call: Call, Path(place): Path<Place>) -> Answer {
 
 async fn set_group(call: Call, Path(namespace): Path<String>, body: Bytes) -> Answer {
     let mut problems = Vec::new();
-    let spec = GroupSpec::read(yaml(&file::decode(&body)?)?, &mut problems)?;
+    let spec = GroupSpec::read(yaml(&file::decode(&body)?)?, call.provenance, &mut problems)?;
     if !spec.source_tenants.is_empty() {
         problems.push("`source_tenants` reads other tenants, which a request may not do: use a rule file".into());
     }
     if !problems.is_empty() {
         return Err(problems.join("\n").into());
     }
-    let group = PublishedGroup { namespace, provenance: Provenance::Api, spec };
+    let group = PublishedGroup { namespace, provenance: call.provenance, spec };
     call.write(vec![GROUPS.put(&group.key(call.tenant()?), &group)]).await?;
     accepted()
 }

@@ -18,6 +18,7 @@ use http::StatusCode;
 use http::request::Parts;
 
 use crate::ruler::WORK;
+use crate::rules::Provenance;
 use crate::{Data, Store, pages};
 
 /// The state that the API handlers and the pages share.
@@ -40,6 +41,7 @@ pub fn router(api: Arc<Api>) -> Router {
     for prefix in ["/api/v1", "/prometheus/api/v1", "/mimir/prometheus/api/v1"] {
         router = router.nest(prefix, prometheus::routes());
     }
+    router = router.nest("/loki/prometheus/api/v1", prometheus::routes().layer(axum::Extension(Provenance::LokiApi)));
     for prefix in ["/api/v2", "/alertmanager/api/v2"] {
         router = router.nest(prefix, alertmanager::routes());
     }
@@ -78,6 +80,8 @@ pub(crate) struct Call {
     pub catalog: Arc<Catalog>,
     pub tenants: TenantSet,
     pub now: i64,
+    /// Whether the request came to Loki's API or to another one.
+    pub provenance: Provenance,
     parameters: Vec<(String, String)>,
 }
 
@@ -99,7 +103,14 @@ impl FromRequestParts<Arc<Api>> for Call {
         let tenants = named.transpose().map_err(|error| error.to_string())?.unwrap_or_default();
         let parameters =
             url::form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes()).into_owned().collect();
-        Ok(Call { api: api.clone(), catalog: api.store.view.current(), tenants, now: crate::now(), parameters })
+        Ok(Call {
+            provenance: parts.extensions.get().copied().unwrap_or(Provenance::Api),
+            api: api.clone(),
+            catalog: api.store.view.current(),
+            tenants,
+            now: crate::now(),
+            parameters,
+        })
     }
 }
 

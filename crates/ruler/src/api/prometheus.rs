@@ -6,7 +6,7 @@ use bonghwa_promconfig::Span;
 use serde_json::{Value, json};
 
 use super::{Answer, Call, Routes};
-use crate::rules::{PublishedGroup, RuleSpec};
+use crate::rules::{Provenance, PublishedGroup, RuleSpec};
 use crate::store::{self, GROUPS, POSTED, STATUS, group_of};
 
 pub(super) fn routes() -> Routes {
@@ -29,9 +29,17 @@ async fn alertmanagers(call: Call) -> Answer {
 }
 
 async fn alerts(call: Call) -> Answer {
-    success(
-        json!({ "alerts": Vec::from_iter(call.tenants.iter().flat_map(|tenant| active(&call, &format!("{tenant}/")))) }),
-    )
+    let prefixes: Vec<String> = match call.provenance {
+        Provenance::LokiApi => groups(&call).iter().map(|(key, _)| format!("{key}/")).collect(),
+        _ => call.tenants.iter().map(|tenant| format!("{tenant}/")).collect(),
+    };
+    success(json!({ "alerts": Vec::from_iter(prefixes.iter().flat_map(|prefix| active(&call, prefix))) }))
+}
+
+/// Returns the caller's groups with their keys. Loki's API shows only those in LogQL.
+fn groups(call: &Call) -> Vec<(&str, PublishedGroup)> {
+    let all = call.tenants.iter().flat_map(|tenant| GROUPS.under(&call.catalog, &format!("{tenant}/")));
+    all.filter(|(_, group)| call.provenance != Provenance::LokiApi || group.spec.is_logql()).collect()
 }
 
 fn active(call: &Call, prefix: &str) -> Vec<Value> {
@@ -49,8 +57,7 @@ fn active(call: &Call, prefix: &str) -> Vec<Value> {
 }
 
 async fn rules(call: Call) -> Answer {
-    let mut groups: Vec<_> =
-        call.tenants.iter().flat_map(|tenant| GROUPS.under(&call.catalog, &format!("{tenant}/"))).collect();
+    let mut groups = groups(&call);
     groups
         .retain(|(_, group)| call.allows("file[]", &group.namespace) && call.allows("rule_group[]", &group.spec.name));
     groups.sort_by_cached_key(|(_, group)| (group.namespace.clone(), group.spec.name.clone()));

@@ -1,9 +1,9 @@
 //! Finds what changed when a problem began: a version, a feature flag, the error logs, or the duration of a call.
 
 use bonghwa_alerting::{annotation, clip};
+use bonghwa_logql::Shape;
 
 use super::compare::MIN_FAILURES;
-use super::shape::Shape;
 use super::{Case, ERROR_LINE, FLAG_KEY, FLAG_RESULTS, Symptom};
 use crate::data::{during, literal, millis, number};
 use crate::{DAY, MINUTE};

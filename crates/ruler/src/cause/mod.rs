@@ -7,7 +7,6 @@
 mod changes;
 mod compare;
 mod requests;
-mod shape;
 
 use bonghwa_alerting::{Alert, Labels, Locale, annotation, clip};
 

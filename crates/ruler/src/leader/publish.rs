@@ -136,7 +136,10 @@ fn changes(
     single: bool,
 ) -> Vec<v1::Record> {
     let (mut records, mut kept) = (BTreeMap::new(), BTreeSet::new());
-    for (key, group) in GROUPS.under(catalog, "").filter(|(_, group)| group.provenance != Provenance::Api) {
+    for (key, group) in GROUPS
+        .under(catalog, "")
+        .filter(|(_, group)| !matches!(group.provenance, Provenance::Api | Provenance::LokiApi))
+    {
         if group.provenance == Provenance::File
             && files.get(&group.namespace).is_some_and(|file| !file.problems.is_empty())
         {

@@ -43,7 +43,7 @@ impl RuleFile {
                 None => read(value, ""),
             });
         for group in written.map_err(|error| file.problems.push(error)).unwrap_or_default().groups {
-            match GroupSpec::read(group, &mut file.problems) {
+            match GroupSpec::read(group, super::Provenance::File, &mut file.problems) {
                 Ok(group) if file.groups.iter().any(|other| other.name == group.name) => {
                     file.problems.push(format!("two groups are named {:?}: rename one", group.name));
                 }
@@ -57,6 +57,11 @@ impl RuleFile {
     /// Returns the number of valid rules.
     pub fn count(&self) -> usize {
         self.rules().count()
+    }
+
+    /// Returns the names of the groups that are read as LogQL.
+    pub fn logql_groups(&self) -> impl Iterator<Item = &str> {
+        self.groups.iter().filter(|group| group.is_logql()).map(|group| group.name.as_str())
     }
 
     /// Returns the alerting rules without a `runbook_url`.
@@ -121,7 +126,7 @@ mod tests {
             ("name: b, rules: [{alert: A, record: a, expr: up}]", "either `alert` or `record`"),
             ("name: b, rules: [{record: a, expr: up, for: 1m}]", "only for alerting rules"),
             ("name: b, language: sql, rules: [{alert: A, expr: DROP TABLE logs}]", "DROP is refused"),
-            ("name: b, language: logql, rules: [{alert: A, expr: up}]", "write one of promql, sql"),
+            ("name: b, language: flux, rules: [{alert: A, expr: up}]", "write one of promql, logql, sql"),
             ("name: b, interval: 10ms", "give 1s or more"),
             ("name: a", "two groups are named \"a\""),
         ] {

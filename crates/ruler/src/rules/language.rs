@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use bonghwa_logql::Metric;
 use bonghwa_promql::Query;
 use bonghwa_promql::syntax::Type;
 use bonghwa_timeseries::{Labels, Params, Point, Sample, Value};
@@ -12,7 +13,8 @@ use crate::data::{Rows, Source};
 
 type Parse = fn(&str, &GroupSpec) -> Result<Box<dyn Expression>, String>;
 
-const LANGUAGES: [(&str, Parse); 2] = [("promql", promql), ("sql", sql)];
+pub(crate) const LOGQL: &str = "logql";
+const LANGUAGES: [(&str, Parse); 3] = [("promql", promql), (LOGQL, logql), ("sql", sql)];
 
 /// The parsed `expr` of a rule.
 #[async_trait]
@@ -51,14 +53,41 @@ fn promql(text: &str, _: &GroupSpec) -> Result<Box<dyn Expression>, String> {
 #[async_trait]
 impl Expression for PromQl {
     async fn evaluate(&self, source: &dyn Source, time: i64) -> Result<(Vec<Sample>, bool), String> {
-        match source.promql(&self.query, Params::instant(time)).await? {
-            (_, true) if self.of_absence => Ok((Vec::new(), true)),
-            (Value::Vector(samples), partial) => Ok((samples, partial)),
-            (Value::Scalar(value), partial) => {
-                Ok((vec![Sample { labels: Labels::empty(), point: Point::Float(value) }], partial))
-            }
-            _ => Err("the result is no instant vector".into()),
+        samples(source.promql(&self.query, Params::instant(time)).await?, self.of_absence)
+    }
+}
+
+fn logql(text: &str, _: &GroupSpec) -> Result<Box<dyn Expression>, String> {
+    if bonghwa_logql::Selector::parse(text).is_ok() {
+        return Err("it must give numbers: put it into count_over_time(... [5m])".into());
+    }
+    Ok(Box::new(Arc::new(Metric::parse(text).map_err(|error| error.to_string())?)))
+}
+
+#[async_trait]
+impl Expression for Arc<Metric> {
+    async fn evaluate(&self, source: &dyn Source, time: i64) -> Result<(Vec<Sample>, bool), String> {
+        samples(source.logql(self, Params::instant(time)).await?, self.tests_absence())
+    }
+}
+
+/// Returns whether the expressions of a group are LogQL: either one is valid only there, or none names a metric.
+pub(super) fn are_logql(texts: &[&str]) -> bool {
+    let is_valid = |text: &&str| !text.contains("__name__") && Metric::parse(text).is_ok();
+    let mut with_selector = texts.iter().filter(|text| text.contains('{'));
+    with_selector.clone().any(|text| bonghwa_logql::Query::parse(text).is_ok() && Query::parse(text).is_err())
+        || with_selector.next().is_some() && texts.iter().all(is_valid)
+}
+
+/// Returns the samples of a result. A rule that tests for absence gets none from a partial result.
+fn samples(result: (Value, bool), of_absence: bool) -> Result<(Vec<Sample>, bool), String> {
+    match result {
+        (_, true) if of_absence => Ok((Vec::new(), true)),
+        (Value::Vector(samples), partial) => Ok((samples, partial)),
+        (Value::Scalar(value), partial) => {
+            Ok((vec![Sample { labels: Labels::empty(), point: Point::Float(value) }], partial))
         }
+        _ => Err("the result is no instant vector".into()),
     }
 }
 

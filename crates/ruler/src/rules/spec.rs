@@ -1,4 +1,4 @@
-//! Rule groups in the file format of Prometheus and Mimir.
+//! Rule groups in the file format of Prometheus, Mimir and Loki.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_yaml_ng::Value;
 
 use super::Rule;
+use super::language::{LOGQL, are_logql};
 use crate::store::hashed;
 
 /// A rule group that is stored in meta, where every ruler can read it.
@@ -27,12 +28,19 @@ pub(crate) enum Provenance {
     File,
     /// The group comes from the valid part of a file that has never been free of errors.
     BrokenFile,
+    /// The group was set through Mimir's API.
     Api,
+    /// The group was set through Loki's API.
+    LokiApi,
 }
 
 impl PublishedGroup {
     pub fn key(&self, tenant: &TenantId) -> String {
-        let origin = if self.provenance == Provenance::Api { "api" } else { "file" };
+        let origin = match self.provenance {
+            Provenance::File | Provenance::BrokenFile => "file",
+            Provenance::Api => "api",
+            Provenance::LokiApi => "loki",
+        };
         format!("{tenant}/{}", hashed(&[origin, &self.namespace, &self.spec.name]))
     }
 }
@@ -98,11 +106,15 @@ impl RuleSpec {
 
 impl GroupSpec {
     /// Reads a group. An invalid rule is left out, and a message about it is added to `problems`.
-    pub fn read(mut value: Value, problems: &mut Vec<String>) -> Result<Self, String> {
+    pub fn read(mut value: Value, from: Provenance, problems: &mut Vec<String>) -> Result<Self, String> {
         let name = value["name"].as_str().unwrap_or_default().to_owned();
         let in_group = |error| format!("group {name:?}: {error}");
         let rules = value.get_mut("rules").and_then(Value::as_sequence_mut).map(std::mem::take).unwrap_or_default();
         let mut group = read(value, "").and_then(Self::checked).map_err(in_group)?;
+        let texts = Vec::from_iter(rules.iter().filter_map(|rule| rule["expr"].as_str()));
+        if from == Provenance::LokiApi || from == Provenance::File && are_logql(&texts) {
+            group.language.get_or_insert_with(|| LOGQL.into());
+        }
         for (number, rule) in (1..).zip(rules) {
             let name = rule["alert"].as_str().or(rule["record"].as_str()).unwrap_or_default().to_owned();
             match read(rule, "").and_then(|rule| Rule::new(String::new(), &rule, &group).map(|_| rule)) {
@@ -111,6 +123,10 @@ impl GroupSpec {
             }
         }
         Ok(group)
+    }
+
+    pub fn is_logql(&self) -> bool {
+        self.language.as_ref().is_some_and(|name| name.eq_ignore_ascii_case(LOGQL))
     }
 
     fn checked(mut self) -> Result<Self, String> {

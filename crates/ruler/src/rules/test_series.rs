@@ -49,6 +49,10 @@ impl Source for TestSeries {
         Ok((self.evaluate(query, params).map_err(|error| error.to_string())?, false))
     }
 
+    async fn logql(&self, _: &Arc<bonghwa_logql::Metric>, _: Params) -> Result<(Value, bool), String> {
+        Err("a unit test has no logs: keep LogQL rules in a file of their own".into())
+    }
+
     async fn sql(&self, _: &str) -> Result<Rows, String> {
         Err("a unit test has no tables: keep SQL rules in a file of their own".into())
     }

@@ -1,4 +1,6 @@
-//! Stream labels: their text form, and the resource attributes that they stand for.
+//! Parses Loki's stream labels, and maps them to resource attributes.
+
+use bonghwa_timeseries::unquote;
 
 use super::Pairs;
 
@@ -18,22 +20,27 @@ pub(super) fn attribute(label: &str) -> &str {
     ATTRIBUTES.split(' ').find(spelled).unwrap_or(label)
 }
 
+/// Returns whether a resource attribute is a stream label: its key has no dot, or Loki makes it a label by default.
+pub fn is_stream_label(key: &str) -> bool {
+    !key.contains('.') || ATTRIBUTES.split(' ').any(|known| known == key)
+}
+
 /// Returns the service of a stream.
 pub(super) fn service(labels: &Pairs) -> &str {
     let value = |name| labels.iter().find(|(label, value)| label == name && !value.is_empty());
     SERVICES.split(' ').find_map(value).map_or("unknown_service", |(_, value)| value)
 }
 
-/// Reads `{name="value", ...}`.
+/// Parses stream labels of the form `{name="value", ...}`.
 pub(super) fn parse(text: &str) -> Option<Pairs> {
     let mut rest = text.trim().strip_prefix('{')?.strip_suffix('}')?.trim_start();
     let mut labels = Pairs::new();
     while !rest.is_empty() {
-        let (name, after) = quoted(rest).or_else(|| {
+        let (name, after) = unquote(rest).or_else(|| {
             let end = rest.find(|c: char| !c.is_alphanumeric() && !"_.:".contains(c)).filter(|end| *end > 0)?;
             Some((rest[..end].to_owned(), &rest[end..]))
         })?;
-        let (value, after) = quoted(after.trim_start().strip_prefix('=')?.trim_start())?;
+        let (value, after) = unquote(after.trim_start().strip_prefix('=')?.trim_start())?;
         labels.push((name, value));
         rest = match after.trim_start() {
             "" => "",
@@ -41,30 +48,6 @@ pub(super) fn parse(text: &str) -> Option<Pairs> {
         };
     }
     Some(labels)
-}
-
-/// Parses a string with Go's escapes. Also returns the text after it.
-fn quoted(text: &str) -> Option<(String, &str)> {
-    let mut rest = text.strip_prefix('"')?;
-    let mut bytes = Vec::new();
-    loop {
-        let (plain, after) = rest.split_at(rest.find(['"', '\\'])?);
-        bytes.extend(plain.bytes());
-        if let Some(after) = after.strip_prefix('"') {
-            return Some((String::from_utf8_lossy(&bytes).into_owned(), after));
-        }
-        let number = |from, to, radix| u32::from_str_radix(after.get(from..to)?, radix).ok();
-        let rune = |to| Some(char::from_u32(number(2, to, 16)?)?.to_string().into_bytes());
-        let (decoded, length) = match *after.as_bytes().get(1)? {
-            b'u' => (rune(6)?, 6),
-            b'U' => (rune(10)?, 10),
-            b'x' => (vec![number(2, 4, 16)? as u8], 4),
-            b'0'..=b'3' => (vec![number(1, 4, 8)? as u8], 4),
-            letter => (vec![b"\x07\x08\x0c\n\r\t\x0b\\\""[b"abfnrtv\\\"".iter().position(|l| *l == letter)?]], 2),
-        };
-        bytes.extend(decoded);
-        rest = &after[length..];
-    }
 }
 
 #[cfg(test)]

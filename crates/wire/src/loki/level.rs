@@ -5,15 +5,15 @@ use serde_json::Value;
 use super::Pairs;
 
 /// The keys that hold a log level. Upper and lower case are treated alike.
-const KEYS: [&str; 6] = ["detected_level", "level", "log.level", "severity", "lvl", "severity_text"];
+pub const KEYS: [&str; 6] = ["detected_level", "level", "log.level", "severity", "lvl", "severity_text"];
 /// In free text, only this many leading words are searched for a log level.
 const FIRST_WORDS: usize = 16;
 
-/// A level as it was written, and its severity number.
-pub(super) type Level = (String, u8);
+/// A log level as the sender spelled it, and its OpenTelemetry severity number.
+pub type Level = (String, u8);
 
-/// Returns the level that a word names. The Collector writes the finer levels as `ERROR2` to `ERROR4`.
-pub(super) fn named(word: &str) -> Option<Level> {
+/// Parses a word as a log level. Also accepts OpenTelemetry's numbered levels, such as `ERROR2`.
+pub fn named(word: &str) -> Option<Level> {
     let (name, finer) = match word.as_bytes() {
         [name @ .., digit @ b'2'..=b'4'] => (name, digit - b'1'),
         name => (name, 0),
@@ -36,7 +36,7 @@ pub(super) fn in_pairs(pairs: &Pairs) -> Option<Level> {
 }
 
 /// Finds the log level in a line of JSON, logfmt or free text.
-pub(super) fn in_line(line: &str) -> Option<Level> {
+pub fn in_line(line: &str) -> Option<Level> {
     if line.starts_with('{')
         && let Ok(json) = serde_json::from_str::<Value>(line)
     {

@@ -1,20 +1,22 @@
-//! Loki's push API. A push is rewritten as an equivalent OTLP request, and then decoded as any other.
+//! Decodes requests to Loki's push API. Each is converted to an OTLP request, and passed to the OTLP decoder.
 //!
 //! Stream labels become resource attributes, and structured metadata becomes record attributes. A line that the
 //! Collector's `loki` exporter wrapped in JSON is unwrapped.
 
 mod labels;
-mod level;
+pub mod level;
 mod read;
 mod record;
 mod request;
+
+pub use labels::is_stream_label;
 
 use crate::{DecodeOptions, Decoded, Format, WireError};
 
 /// The name-value pairs of labels or structured metadata.
 type Pairs = Vec<(String, String)>;
 
-/// Decodes an uncompressed push. Entries that break a rule or a limit are left out and counted.
+/// Decodes an uncompressed Loki push request. Entries that are invalid or exceed a limit are dropped and counted.
 pub fn decode(format: Format, body: &[u8], options: &DecodeOptions) -> Result<Decoded, WireError> {
     let mut request = request::Request::new(options);
     match format {

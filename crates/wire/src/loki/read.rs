@@ -1,4 +1,4 @@
-//! Walks the streams and entries of a push, in protobuf or JSON.
+//! Reads the streams and log entries of a Loki push request, in protobuf or JSON.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -117,7 +117,7 @@ fn pairs(text: &[u8], form: &str, parse: fn(&str) -> Option<Pairs>) -> std::resu
     parse(&text).ok_or_else(|| format!("is `{text:.100}`: write it as {form}"))
 }
 
-/// Reads the JSON form.
+/// Reads a Loki push request in JSON.
 pub(super) fn json(body: &[u8], request: &mut Request<'_>) -> std::result::Result<(), WireError> {
     #[derive(Deserialize)]
     struct Push<'a> {
@@ -171,7 +171,7 @@ fn json_pairs(object: Option<&RawValue>) -> std::result::Result<Pairs, String> {
 
 type Visit<'v, 'a> = &'v mut dyn FnMut(&'a RawValue) -> serde_json::Result<()>;
 
-/// Visits the items of an array, and holds only one at a time.
+/// Visits the items of a JSON array one at a time, without collecting them in memory.
 fn items<'a>(array: &'a RawValue, visit: Visit<'_, 'a>) -> serde_json::Result<()> {
     struct Items<'v, 'a>(Visit<'v, 'a>);
     impl<'a> Visitor<'a> for Items<'_, 'a> {

@@ -1,4 +1,4 @@
-//! Writes one entry as an OTLP log record, with its resource and scope.
+//! Converts one entry of a Loki push request to an OTLP log record, with its resource and scope.
 
 use std::borrow::Cow;
 
@@ -15,7 +15,7 @@ const MAX_PARSED_BYTES: usize = 1 << 20;
 
 type Object = Map<String, Value>;
 
-/// An entry of a stream.
+/// One log line of a Loki push request, with its timestamp and structured metadata.
 pub(super) struct Entry<'a> {
     /// The entry's time, in Unix nanoseconds.
     pub time: u64,
@@ -67,7 +67,7 @@ impl Stream {
         Stream { attributes, level: level::in_pairs(labels) }
     }
 
-    /// Returns the encoded `LogRecord` of an entry, and its sender.
+    /// Converts a Loki log entry to an encoded OTLP `LogRecord`. Also returns the entry's resource and scope.
     pub fn record(&self, entry: Entry<'_>) -> (Vec<u8>, Sender) {
         let line = if entry.line.len() <= MAX_PARSED_BYTES { &*entry.line } else { "" };
         let wrapped = self.unwrap(line);
@@ -109,7 +109,7 @@ impl Stream {
         })
     }
 
-    /// Returns the encoded `Resource` and `InstrumentationScope` of a sender in this stream.
+    /// Encodes the OTLP `Resource` and `InstrumentationScope` for log entries of this stream.
     pub fn envelope(&self, sender: &Sender) -> (Vec<u8>, Vec<u8>) {
         let (mut resource, mut scope) = (Vec::new(), Vec::new());
         let labels = self.attributes.iter().filter(|(name, _)| !sender.resource.contains_key(*name));

@@ -1,4 +1,4 @@
-//! Collects the records of a push into an OTLP request, and reports rejections by their position in the push.
+//! Builds an OTLP request from a Loki push request. Errors name a rejected entry by its position in the Loki request.
 
 use bonghwa_model::Signal;
 
@@ -9,8 +9,7 @@ use crate::fault::Fault;
 use crate::schema::{logs_request, resource_logs, scope_logs};
 use crate::{DecodeOptions, Decoded, Reason, WireError};
 
-/// An OTLP request that is being written. Consecutive entries from one sender form a run, which uses one
-/// `ResourceLogs`.
+/// An OTLP request under construction. Consecutive log entries with the same resource and scope share a `ResourceLogs`.
 pub(super) struct Request<'a> {
     options: &'a DecodeOptions,
     out: Vec<u8>,
@@ -18,7 +17,7 @@ pub(super) struct Request<'a> {
     runs: Vec<(usize, usize)>,
     run: Vec<u8>,
     sender: Sender,
-    /// The current stream, or what is wrong with its labels.
+    /// The current stream, or an error message if its labels are invalid.
     stream: Result<Stream, String>,
     streams: usize,
     entries_of_stream: usize,
@@ -33,7 +32,7 @@ impl<'a> Request<'a> {
         Request { options, out, runs, run, sender, stream, streams: 0, entries_of_stream: 0, entries: 0, tally }
     }
 
-    /// Begins a stream.
+    /// Starts a stream with these labels. The log entries that are added next belong to it.
     pub fn stream(&mut self, labels: Result<Pairs, String>) {
         self.end_run();
         self.stream = labels.map(|labels| Stream::new(&labels));
@@ -64,7 +63,7 @@ impl<'a> Request<'a> {
                 }
                 bytes(&mut self.run, scope_logs::log_records, &record);
             }
-            // Readers pass only record rejections, so counting them cannot fail.
+            // `reject` fails only for errors that affect the whole request, and callers never pass such errors here.
             Err(fault) => drop(self.tally.reject(fault.under(format!("streams[{}]", place.0)), 1)),
         }
     }

@@ -52,7 +52,7 @@ pub(crate) struct Exemplars {
     json: Vec<u8>,
 }
 
-/// Exemplars whose series has no sample in the request. They get their own row.
+/// Exemplars whose series has no sample in the request. They are stored in a separate row of the batch.
 pub(crate) struct Orphans {
     pub labels: Vec<u32>,
     pub time: i64,

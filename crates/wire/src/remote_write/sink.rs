@@ -1,4 +1,4 @@
-//! Builds the batch. Both versions of remote write pass each series here after reading its labels.
+//! Builds a metric batch from the series of a remote write request, for both protocol versions.
 
 use std::collections::HashMap;
 

@@ -111,7 +111,7 @@ impl<'a> Labels<'a> {
         };
         match self.before.get_mut(place) {
             Some(entry) => *entry = (bytes, number),
-            // Labels are read in order, so `push` stores this one at the right index.
+            // Labels are read in order, so appending caches this label at its position within the series.
             None => self.before.push((bytes, number)),
         }
         Ok(number)

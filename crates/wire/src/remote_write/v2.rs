@@ -244,7 +244,7 @@ impl Labels {
         };
         match self.before.get_mut(place) {
             Some(entry) => *entry = (key, number),
-            // Labels are read in order, so `push` stores this one at the right index.
+            // Labels are read in order, so appending caches this label at its position within the series.
             None => self.before.push((key, number)),
         }
         Ok(number)

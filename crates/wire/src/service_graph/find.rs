@@ -1,8 +1,8 @@
 //! Finds the client and server spans of requests in a batch.
 //!
-//! A server span without a parent and a client span that names a database are counted at once, without waiting in
-//! memory for a matching span. Tempo waits instead, and uses the database's server span if it came first. A missing
-//! side gets the other side's duration, as Tempo does for databases, because zero would look like an instant answer.
+//! Two kinds of spans count as a request at once, without pairing: a server span without a parent, and a client span
+//! that names a database. (Tempo waits, and uses the database's server span if that arrived first.) The span's duration
+//! is used for both client and server, because zero would look like an instant answer.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -31,14 +31,14 @@ const DATABASE_PEER: [&str; 3] = ["peer.service", "service.peer.name", "server.a
 /// The calls between services that were found in a batch of spans.
 #[derive(Debug, Default)]
 pub struct Found {
-    /// Client and server spans that still need their matching span.
+    /// The client and server spans that must still be paired with the other span of the same request.
     pub halves: Vec<Half>,
     /// Requests that have only one span: database calls, and calls from outside.
     pub settled: Settled,
 }
 
-/// Finds the client and server spans in a batch. If the other service sends no spans, its name comes from the first of
-/// `peer_attributes` that the span has.
+/// Finds the client and server spans in a batch. `peer_attributes` lists, in order of preference, the span attributes
+/// that can name a service which sends no spans itself.
 pub fn find(batch: &SpanBatch, peer_attributes: &[String]) -> Found {
     let keys = Keys::new(batch, peer_attributes);
     let mut found = Found::default();

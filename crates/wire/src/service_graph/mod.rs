@@ -6,7 +6,7 @@
 //! | [`REQUESTS`], [`FAILED`] | all requests, and the requests in which either span is an error |
 //! | [`CLIENT`]`_bucket`, `_sum`, `_count` | seconds on the client; buckets double from 100 ms to 12.8 s |
 //! | [`SERVER`]`_bucket`, `_sum`, `_count` | seconds on the server, with the same buckets |
-//! | [`UNPAIRED`], [`DROPPED`] | spans whose matching span never arrived, and spans dropped before pairing |
+//! | [`UNPAIRED`], [`DROPPED`] | spans that were not paired in time, and spans dropped before pairing |
 //!
 //! An edge consists of `client`, `server` and `connection_type`. The type is empty between two services,
 //! `messaging_system` between a producer and a consumer, `database` for a database call, and `virtual_node` if only one
@@ -35,7 +35,7 @@ pub const FAILED: &str = "traces_service_graph_request_failed_total";
 pub const SERVER: &str = "traces_service_graph_request_server_seconds";
 /// The histogram of request durations on the client, in seconds.
 pub const CLIENT: &str = "traces_service_graph_request_client_seconds";
-/// The metric that counts spans whose matching span did not arrive in time.
+/// The metric that counts client or server spans for which the other span of the request did not arrive in time.
 pub const UNPAIRED: &str = "traces_service_graph_unpaired_spans_total";
 /// The metric that counts spans that were dropped before pairing, for example because the buffer was full.
 pub const DROPPED: &str = "traces_service_graph_dropped_spans_total";
@@ -63,7 +63,7 @@ pub enum Side {
     Server,
 }
 
-/// The client or server span of a request. It waits to be paired with the other one.
+/// The client span or server span of a request, before the two are paired.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Half {
     /// The id of the span's trace.
@@ -93,7 +93,7 @@ impl Half {
         Exemplar { time: self.time, nanos: self.nanos, trace_id: self.trace_id, span_id: self.span_id }
     }
 
-    /// Returns the service graph edge for a span that has no matching span. The other service's name is empty.
+    /// Returns the service graph edge for an unpaired client or server span. The unknown service gets an empty name.
     fn alone(&self) -> Edge {
         let (service, nobody) = (self.service.clone(), Arc::default());
         let (client, server) = match self.side {
@@ -238,7 +238,7 @@ impl Settled {
         self.0.entry(half.alone()).or_default().dropped += 1;
     }
 
-    /// Counts a span whose matching span did not arrive.
+    /// Counts a client or server span for which the other span of the request did not arrive.
     fn unpaired(&mut self, half: &Half) {
         self.0.entry(half.alone()).or_default().unpaired += 1;
     }

@@ -1,4 +1,4 @@
-//! Buffers each client or server span until the matching span of the same request arrives.
+//! Pairs the client span and the server span of each request. The first to arrive waits in a buffer.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use super::{Connection, Half, Settled, Side};
 /// Identifies a request by its trace id and the id of its client span.
 type Key = ([u8; 16], [u8; 8]);
 
-/// One tenant's spans that are not paired yet. The caller passes the time, measured from any fixed moment.
+/// One tenant's client and server spans that wait to be paired. Callers pass the time from a monotonic clock.
 #[derive(Debug)]
 pub struct Waiting {
     wait: Duration,
@@ -38,9 +38,8 @@ impl Waiting {
         self.halves.is_empty()
     }
 
-    /// Pairs a client span with its server span, in either order. If the matching span has not arrived, this span
-    /// waits, unless `most` spans are already waiting. A second client or server span of the same request counts as
-    /// unpaired.
+    /// Pairs the client span and the server span of a request. The first to arrive waits, unless `most` spans are
+    /// already waiting. A second client or server span of the same request counts as unpaired.
     pub fn take(&mut self, half: Half, now: Duration, most: usize, settled: &mut Settled) {
         let waiting = self.halves.len();
         match self.halves.entry((half.trace_id, half.request)) {

@@ -1,5 +1,5 @@
-# Bonghwa answers PromQL, SQL (through the Infinity plugin) and traces by their id. It does not answer LogQL, TraceQL
-# and Tempo's search yet, so there is no Loki data source here.
+# Bonghwa answers PromQL, LogQL, SQL (through the Infinity plugin) and traces by their id. It does not answer TraceQL
+# and Tempo's search yet.
 apiVersion: 1
 datasources:
   - name: Bonghwa SQL
@@ -23,6 +23,19 @@ datasources:
       # An exemplar opens its trace.
       exemplarTraceIdDestinations:
         - { name: trace_id, datasourceUid: bonghwa-traces }
+  - name: Bonghwa logs
+    uid: bonghwa-logs
+    type: loki
+    access: proxy
+    url: $BONGHWA_API
+    jsonData:
+      # A line opens its trace. `$$` keeps Grafana from reading an environment variable.
+      derivedFields:
+        - name: trace_id
+          matcherType: label
+          matcherRegex: trace_id
+          datasourceUid: bonghwa-traces
+          url: $${__value.raw}
   - name: Bonghwa traces
     uid: bonghwa-traces
     type: tempo
@@ -31,3 +44,10 @@ datasources:
     jsonData:
       # The service graph needs metrics.service_graph.enabled.
       serviceMap: { datasourceUid: bonghwa-metrics }
+      # A span opens the lines of its trace, in all services.
+      tracesToLogsV2:
+        datasourceUid: bonghwa-logs
+        spanStartTimeShift: -5m
+        spanEndTimeShift: 5m
+        customQuery: true
+        query: '{service_name=~".+"} | trace_id="$${__span.traceId}"'

@@ -31,7 +31,7 @@ struct Rest {
 }
 
 impl Frames {
-    /// Encodes only floats. Histograms are left out.
+    /// Prepares the frames of a streamed response. Only float samples are included, not native histograms.
     pub(super) fn new(answers: Vec<Vec<SeriesSamples>>) -> Self {
         Frames { answers: answers.into_iter().enumerate(), query: 0, series: Vec::new().into_iter(), current: None }
     }

@@ -1,4 +1,4 @@
-//! Remote read's messages, of Prometheus' `remote.proto` and `types.proto`.
+//! The protobuf messages of remote read, from Prometheus' `remote.proto` and `types.proto`.
 
 use prost::Message;
 
@@ -8,7 +8,7 @@ use crate::error::ApiError;
 pub(super) struct ReadRequest {
     #[prost(message, repeated, tag = "1")]
     pub(super) queries: Vec<Query>,
-    /// Numbers of [`ResponseType`], the preferred one first.
+    /// The [`ResponseType`] values that the client accepts, in order of preference.
     #[prost(int32, repeated, tag = "2")]
     pub(super) accepted_response_types: Vec<i32>,
 }
@@ -51,7 +51,7 @@ impl ReadRequest {
     pub(super) fn response_type(&self) -> Result<ResponseType, ApiError> {
         let known = [ResponseType::Samples, ResponseType::StreamedXorChunks];
         match &self.accepted_response_types[..] {
-            // Old clients do not send this field.
+            // Old clients list no accepted response types, and expect plain samples.
             [] => Ok(ResponseType::Samples),
             accepted => {
                 let found = accepted.iter().find_map(|number| known.into_iter().find(|kind| *kind as i32 == *number));
@@ -139,7 +139,7 @@ pub(super) struct Histogram {
 /// A range of consecutive histogram buckets.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub(super) struct Span {
-    /// The gap after the previous span. For the first span, it is the index of the first bucket.
+    /// The gap after the previous range of histogram buckets. For the first range, it is the first bucket's index.
     #[prost(sint32, tag = "1")]
     pub(super) offset: i32,
     #[prost(uint32, tag = "2")]

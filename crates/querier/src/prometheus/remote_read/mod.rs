@@ -31,7 +31,7 @@ const MOST_BYTES: usize = 4 << 20;
 /// The maximum number of queries per request. Each one searches the catalog's blocks.
 const MOST_QUERIES: usize = 64;
 
-/// Answers the queries of a request. Errors are plain text, as senders log them.
+/// Answers a remote read request. Errors are plain text, because clients write them to their logs.
 pub(crate) async fn read(State(querier): State<Querier>, request: Request<Body>) -> Response {
     answer(&querier, request).await.unwrap_or_else(ApiError::into_text)
 }

@@ -33,7 +33,8 @@ fn field(out: &mut Vec<u8>, message: &[u8]) {
 
 fn time_series(series: SeriesSamples) -> TimeSeries {
     let SeriesSamples { labels, times, values, histograms } = series;
-    // Use integers or floats for the whole series. Readers would treat a change as a sample of another series.
+    // Encode all histograms of a series with the same count type, integer or float. Clients would mistake a change of
+    // type for another series.
     let whole = histograms.iter().all(|(_, histogram)| is_whole(histogram));
     let samples = times.into_iter().zip(values).map(|(timestamp, value)| Sample { value, timestamp });
     TimeSeries {

@@ -121,7 +121,7 @@ impl Value {
                 let significant = 64 - leading - trailing;
                 out.bits(1, 1);
                 out.bits(leading.into(), 5);
-                // 64 is written as 0, which cannot occur otherwise.
+                // A length of 64 does not fit in six bits, so it is written as 0. A real length is never 0.
                 out.bits(significant.into(), 6);
                 out.bits(differs >> trailing, significant);
             }

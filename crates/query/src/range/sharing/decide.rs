@@ -66,7 +66,11 @@ impl Engine {
         let by_time = job.is_divisible() && !distribution.whole.knows(name(job));
         Some(Sharing {
             by_time: if by_time { shares(job, whole, segments, &queriers) } else { None },
-            by_series: if work.travels_light(queriers.len()) { queriers } else { Vec::new() },
+            by_series: if job.query.reads_slices() && work.travels_light(queriers.len()) {
+                queriers
+            } else {
+                Vec::new()
+            },
         })
     }
 }

@@ -1,0 +1,183 @@
+//! Reads a block for a log query: its gram index, its granule statistics, and single columns of selected rows.
+
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use arrow_array::{ArrayRef, DictionaryArray, Int32Array, StringArray, new_null_array};
+use arrow_schema::{DataType, Schema};
+use bonghwa_model::TenantId;
+use futures::TryStreamExt;
+use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
+use parquet::file::metadata::ColumnChunkMetaData;
+use parquet::file::page_index::column_index::ColumnIndexMetaData;
+
+use super::plan::{PlannedRowGroup, RowRange};
+use super::scan::BlockReader;
+use crate::index::grams::slots_of;
+use crate::logical::Arrays;
+use crate::{BlockError, Column};
+
+/// The maximum number of grams that one query looks up in a block. Needles beyond this limit are not used for pruning.
+const MAX_GRAMS: usize = 256;
+
+impl BlockReader {
+    /// Keeps the granules that may contain at least one needle from every list. Returns the number of dropped row
+    /// groups.
+    pub(super) async fn filter_by_needles(
+        &self,
+        row_groups: &mut Vec<PlannedRowGroup>,
+        needles: &[Vec<String>],
+    ) -> Result<usize, BlockError> {
+        let (footer, before, mut left) = (&self.footer, row_groups.len(), MAX_GRAMS);
+        let Some(index) = footer.directory.grams.as_ref().filter(|_| !needles.is_empty()) else { return Ok(0) };
+        if index.filters.len() != self.first_granule(footer.metadata().num_row_groups())
+            || index.offset.saturating_add(index.size()) > footer.block.bytes
+        {
+            return Err(BlockError::damaged(&self.path, "its gram index does not fit its granules"));
+        }
+        for any in needles {
+            let texts = Vec::from_iter(any.iter().map(|text| slots_of(text)));
+            let ranges = Vec::from_iter(texts.iter().flatten().map(|slot| index.line_of(*slot)));
+            if row_groups.is_empty() || ranges.len() > left || texts.iter().any(Vec::is_empty) {
+                continue;
+            }
+            left -= ranges.len();
+            let mut lines = self.read_ranges(&ranges).await?.into_iter();
+            let mut kept = vec![false; index.filters.len()];
+            for slots in &texts {
+                let mut holds = vec![true; kept.len()];
+                for (slot, line) in slots.iter().zip(lines.by_ref()) {
+                    holds.iter_mut().zip(index.candidates(*slot, &line)).for_each(|(holds, may)| *holds &= may);
+                }
+                kept.iter_mut().zip(holds).for_each(|(kept, holds)| *kept |= holds);
+            }
+            row_groups.retain_mut(|row_group| {
+                let kept = &kept[self.first_granule(row_group.index)..];
+                row_group.granules.iter_mut().zip(kept).for_each(|(granule, kept)| *granule &= kept);
+                row_group.any()
+            });
+        }
+        Ok(before - row_groups.len())
+    }
+
+    /// Returns a time range that covers the given rows, from Parquet's page index.
+    pub fn time_of(&self, rows: &RowRange) -> Option<RangeInclusive<i64>> {
+        let (ColumnIndexMetaData::INT64(bounds), pages) = self.pages(self.footer.layout.index("time")?, rows)? else {
+            return None;
+        };
+        let least = pages.clone().filter_map(|page| bounds.min_value(page)).min()?;
+        Some(*least..=*pages.filter_map(|page| bounds.max_value(page)).max()?)
+    }
+
+    /// Returns the service of a range of rows, if the page index shows that they have only one.
+    pub fn service_of(&self, rows: &RowRange) -> Option<&str> {
+        self.only_text(self.footer.layout.index("service_name")?, rows)
+    }
+
+    /// Returns the total size of the log bodies in the granules that hold these rows, if the block records it.
+    pub fn body_bytes(&self, RowRange { row_group, rows }: &RowRange) -> Option<u64> {
+        let (directory, size) = (&self.footer.directory, self.footer.directory.granule_rows as usize);
+        let filters = directory.grams.as_ref()?.filters.get(self.first_granule(*row_group)..)?;
+        Some(filters.get(rows.start / size..rows.end.div_ceil(size))?.iter().map(|f| u64::from(f.body_bytes)).sum())
+    }
+
+    /// Returns the approximate mean length of the bodies in a row group, in bytes.
+    pub fn mean_body_bytes(&self, row_group: usize) -> f64 {
+        let chunk = self.footer.layout.index("body").and_then(|field| self.chunk(row_group, field));
+        chunk.map_or(0.0, |chunk| chunk.uncompressed_size() as f64 / chunk.num_values().max(1) as f64)
+    }
+
+    /// Reads columns for the given rows of one row group. A dictionary-encoded string column is returned as a
+    /// dictionary array with 32-bit keys.
+    pub async fn read_columns(
+        &self,
+        tenant: &TenantId,
+        columns: &[Column],
+        rows: &[RowRange],
+    ) -> Result<Vec<ArrayRef>, BlockError> {
+        let mut plan = self.plan_rows(tenant, columns, rows)?;
+        plan.is_one_batch = true;
+        let (first, last) =
+            rows.first().zip(rows.last()).ok_or_else(|| BlockError::Request("no rows are named".into()))?;
+        let (span, count) =
+            (RowRange { row_group: first.row_group, rows: first.rows.start..last.rows.end }, plan.stats.rows_selected);
+        let (schema, copied) = (self.footer.arrow.schema(), plan.mapping.only_copied());
+        let mut arrays = Arrays { columns: vec![None; schema.fields().len()], rows: count };
+        let (mut stored, mut fields) = (BTreeSet::new(), None);
+        for &at in &plan.mapping.needed {
+            arrays.columns[at] = self.constant(at, &span, count, copied.contains(&at));
+            if arrays.columns[at].is_some() {
+                continue;
+            }
+            stored.insert(at);
+            let has_dictionary =
+                self.chunk(span.row_group, at).is_some_and(|chunk| chunk.dictionary_page_offset().is_some());
+            if has_dictionary && copied.contains(&at) && *schema.field(at).data_type() == DataType::Utf8 {
+                let dictionary = DataType::Dictionary(DataType::Int32.into(), DataType::Utf8.into());
+                Arc::make_mut(&mut fields.get_or_insert_with(|| schema.fields().to_vec())[at])
+                    .set_data_type(dictionary);
+            }
+        }
+        if let Some(fields) = fields {
+            let options = ArrowReaderOptions::new().with_schema(Schema::new(fields).into());
+            let metadata = ArrowReaderMetadata::try_new(self.footer.metadata().clone(), options);
+            plan.metadata = Some(metadata.map_err(|error| BlockError::parquet(&self.path, error))?);
+        }
+        if !stored.is_empty() {
+            let read = self.arrays(&plan, &stored)?.try_next().await?.filter(|read| read.rows == count);
+            let mut read = read.ok_or_else(|| BlockError::damaged(&self.path, "a row group has too few rows"))?;
+            stored.into_iter().for_each(|at| arrays.columns[at] = read.columns[at].take());
+        }
+        plan.mapping.columns(&arrays).map_err(|error| error.at(&self.path))
+    }
+
+    /// Builds `count` rows of a column from statistics, if those show that all rows of the range have one value.
+    fn constant(&self, field: usize, rows: &RowRange, count: usize, as_dictionary: bool) -> Option<ArrayRef> {
+        let (chunk, data_type) =
+            (self.chunk(rows.row_group, field)?, self.footer.arrow.schema().field(field).data_type());
+        if chunk.statistics()?.null_count_opt()? == chunk.num_values() as u64 {
+            return Some(new_null_array(data_type, count));
+        }
+        let text = self.only_text(field, rows).filter(|_| *data_type == DataType::Utf8)?;
+        let texts = Arc::new(StringArray::new_repeated(text, if as_dictionary { 1 } else { count }));
+        Some(if as_dictionary {
+            Arc::new(DictionaryArray::new(Int32Array::from(vec![0; count]), texts))
+        } else {
+            texts
+        })
+    }
+
+    /// Returns the value of a string column, if page statistics prove that all the given rows have that value.
+    fn only_text(&self, field: usize, rows: &RowRange) -> Option<&str> {
+        let (ColumnIndexMetaData::BYTE_ARRAY(bounds), mut pages) = self.pages(field, rows)? else { return None };
+        let text = bounds.min_value(*pages.start());
+        let is_only =
+            |page| (bounds.min_value(page), bounds.max_value(page), bounds.null_count(page)) == (text, text, Some(0));
+        std::str::from_utf8(text.filter(|_| pages.all(is_only))?).ok()
+    }
+
+    /// Returns a column's page statistics, and the numbers of the pages that hold a range of rows.
+    fn pages(
+        &self,
+        field: usize,
+        RowRange { row_group, rows }: &RowRange,
+    ) -> Option<(&ColumnIndexMetaData, RangeInclusive<usize>)> {
+        let (metadata, leaf) = (self.footer.metadata(), self.footer.leaf(field)?);
+        let bounds = metadata.column_index()?.get(*row_group)?.get(leaf)?;
+        let pages = metadata.offset_index()?.get(*row_group)?.get(leaf)?.page_locations();
+        let page_of = |row: usize| pages.partition_point(|page| page.first_row_index <= row as i64).checked_sub(1);
+        let fits = !matches!(bounds, ColumnIndexMetaData::NONE) && bounds.num_pages() == pages.len() as u64;
+        fits.then_some((bounds, page_of(rows.start)?..=page_of(rows.end - 1)?))
+    }
+
+    /// Returns the number of granules before a row group.
+    fn first_granule(&self, row_group: usize) -> usize {
+        let before = self.footer.metadata().row_groups()[..row_group].iter();
+        before.map(|rows| (rows.num_rows() as usize).div_ceil(self.footer.directory.granule_rows as usize)).sum()
+    }
+
+    fn chunk(&self, row_group: usize, field: usize) -> Option<&ColumnChunkMetaData> {
+        self.footer.metadata().row_groups().get(row_group)?.columns().get(self.footer.leaf(field)?)
+    }
+}
