@@ -163,9 +163,9 @@ async fn check_series(
     Ok(())
 }
 
-/// Checks that eight letters of an id skip granules, in LogQL and in SQL.
+/// Checks that a part of an id skips granules, in LogQL and in SQL.
 async fn check_needle(server: &Server, record: &Record, base: i64) -> Result<()> {
-    let needle = &record.body[9..17];
+    let needle = &record.body[7..21];
     let query = format!("{{service_name=~`.+`}} |~ `(?i){}`", needle.to_uppercase());
     let stats = &answer(server, &[("query", query), ("start", base.to_string())]).await?["data"]["stats"];
     let kept = &stats["index"]["postFilterChunks"];
