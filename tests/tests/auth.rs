@@ -47,6 +47,11 @@ fn probes() -> Vec<Probe> {
         probe("/admin/nodes/{name}/drain", Method::DELETE, "/admin/nodes/nobody/drain", "", 404),
         get("/api/v1/sql", "/api/v1/sql?query=SELECT%201", 200),
         probe("/api/v1/sql", Method::POST, "/api/v1/sql", r#"{"query":"SELECT 1"}"#, 200),
+        get("/jaeger/api/services", "/jaeger/api/services", 200),
+        get("/jaeger/api/services/{name}/operations", "/jaeger/api/services/a/operations", 200),
+        get("/jaeger/api/traces", "/jaeger/api/traces?service=a", 200),
+        get("/jaeger/api/traces/{id}", "/jaeger/api/traces/1a2b", 404),
+        get("/jaeger/api/dependencies", "/jaeger/api/dependencies", 200),
         get("/api/traces/{id}", "/api/traces/1a2b", 404),
         get("/api/v2/traces/{id}", "/api/v2/traces/1a2b", 404),
         get("/tempo/api/traces/{id}", "/tempo/api/traces/1a2b", 404),
@@ -115,6 +120,12 @@ fn probes() -> Vec<Probe> {
     for (method, good) in [(Method::GET, 200), (Method::POST, 400), (Method::DELETE, 404)] {
         probes.push(probe("/loki/api/v1/delete", method, "/loki/api/v1/delete", "", good));
     }
+    for route in
+        ["", "/tempo"].iter().flat_map(|prefix| TEMPO.split(' ').map(move |route| format!("{prefix}/api/{route}")))
+    {
+        let path = route.replace(['{', '}'], "") + if route.contains("metrics") { "?q=%7B%7D%7Crate()" } else { "" };
+        probes.push(get(route.leak(), path.leak(), 200));
+    }
     for (prefixes, routes) in ALARMS {
         for (prefix, (method, route, good)) in
             prefixes.iter().flat_map(|prefix| routes.iter().map(move |route| (prefix, route)))
@@ -126,6 +137,8 @@ fn probes() -> Vec<Probe> {
     probes
 }
 
+const TEMPO: &str = "search search/tags v2/search/tags search/tag/{name}/values v2/search/tag/{name}/values \
+    metrics/query_range metrics/query status/buildinfo";
 const LOKI: &str = "query query_range context label labels label/{name}/values series index/stats index/volume \
     index/volume_range patterns detected_labels detected_fields detected_field/{name}/values format_query \
     status/buildinfo drilldown-limits tail";

@@ -10,8 +10,8 @@ use clap::{Args, Parser, Subcommand};
 use crate::config::{Config, load};
 use crate::{auth, commands};
 
-/// Logs, metrics and traces in one system: OTLP, remote write and scrapes in, Parquet on object storage, PromQL, LogQL
-/// and SQL out, alarms built in.
+/// Logs, metrics and traces in one system: OTLP, remote write and scrapes in, Parquet on object storage, PromQL, LogQL,
+/// TraceQL and SQL out, alarms built in.
 #[derive(Parser)]
 #[command(name = "bonghwa", version, propagate_version = true)]
 pub struct Cli {
@@ -26,11 +26,13 @@ enum Command {
     /// Check or show the configuration that `serve` would use.
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// Query a running server with SQL, PromQL or LogQL.
+    /// Query a running server with SQL, PromQL, LogQL or TraceQL.
     #[command(subcommand)]
     Query(commands::query::QueryCommand),
     /// Print log lines as they arrive.
     Tail(commands::logql::TailArgs),
+    /// Show a trace as a waterfall, with its critical path.
+    Trace(commands::trace::TraceArgs),
     /// Inspect or verify blocks, the Parquet files that hold the data.
     #[command(subcommand)]
     Block(BlockCommand),
@@ -251,6 +253,7 @@ pub fn run(cli: Cli) -> Result<()> {
         }
         Command::Query(command) => runtime()?.block_on(commands::query::run(command)),
         Command::Tail(args) => runtime()?.block_on(commands::logql::tail(args)),
+        Command::Trace(args) => runtime()?.block_on(commands::trace::run(args)),
         Command::Check(command) => match commands::check::run(&command)? {
             0 => Ok(()),
             code => std::process::exit(code.into()),

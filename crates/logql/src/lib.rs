@@ -8,7 +8,7 @@ mod fields;
 mod filter;
 pub mod json;
 mod line;
-mod logfmt;
+pub mod logfmt;
 mod metric;
 pub mod needles;
 mod pattern;

@@ -8,7 +8,7 @@ type Pair<'a> = (&'a str, Cow<'a, str>);
 
 /// Returns the pairs of a line. A key that stands alone has an empty value. After an error, reading goes on with the
 /// next word.
-pub(crate) fn pairs(mut rest: &str) -> impl Iterator<Item = Result<Pair<'_>, &'static str>> {
+pub fn pairs(mut rest: &str) -> impl Iterator<Item = Result<Pair<'_>, &'static str>> {
     std::iter::from_fn(move || {
         rest = &rest[rest.bytes().position(|byte| byte > b' ')?..];
         Some(pair(&mut rest).inspect_err(|_| rest = rest.trim_start_matches(|c| c > ' ')))

@@ -1,16 +1,19 @@
-//! The querier's HTTP APIs: SQL, Prometheus, Loki, and traces by their id. It parses the request, lets `query` answer,
+//! The querier's HTTP APIs: SQL, Prometheus, Loki, Tempo and Jaeger. It parses the request, lets `query` answer,
 //! and writes the answer in the format that the caller accepts. No storage and no planning here.
 
 mod accept;
+mod call;
 mod cells;
 mod error;
 mod formats;
+mod jaeger;
 mod loki;
 mod otlp_json;
 mod partial;
 mod prometheus;
 mod request;
 mod sql;
+mod tempo;
 mod traces;
 
 #[cfg(test)]
@@ -62,5 +65,5 @@ pub fn router(querier: Querier) -> Router {
             .route(&format!("{prefix}/api/v2/traces/{{id}}"), get(traces::v2));
     }
     router = router.route("/tempo/api/echo", get(|| async { "echo" }));
-    router.merge(loki::routes()).with_state(querier)
+    router.merge(loki::routes()).merge(tempo::routes()).merge(jaeger::routes()).with_state(querier)
 }

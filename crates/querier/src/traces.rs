@@ -90,7 +90,7 @@ fn json_body(body: String) -> Response {
 }
 
 /// Finds a trace, and the reasons why it may be incomplete.
-async fn find(
+pub(crate) async fn find(
     querier: &Querier,
     headers: &HeaderMap,
     id: &str,

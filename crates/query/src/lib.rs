@@ -8,6 +8,7 @@
 //! | [`range`] | steps, results cache and sharing, for any language of time series |
 //! | [`mod@prometheus`] | metrics as series, and PromQL |
 //! | [`loki`] | logs as streams, and LogQL |
+//! | [`tempo`] | searches in spans, and TraceQL |
 //! | [`trace`] | a trace by its id |
 //! | [`distributed`] | the other queriers, and SQL plans that they share |
 
@@ -20,6 +21,7 @@ mod prometheus;
 mod range;
 mod sql;
 mod storage;
+mod tempo;
 mod trace;
 
 #[cfg(test)]
@@ -40,3 +42,6 @@ pub use range::results_cache::Caching;
 pub use range::tenants::of_tenant;
 pub use sql::statement::{MAX_QUERY_BYTES, check_sql};
 pub use sql::types::shown::Mixed;
+pub use tempo::metrics::SpanNotes;
+pub use tempo::search::{FoundTrace, FoundTraces, TraceOrder, TraceSearch};
+pub use tempo::tags::{TagQuery, Tags};

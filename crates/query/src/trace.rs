@@ -27,7 +27,7 @@ use crate::admission::lifetime::Lifetime;
 use crate::sql::table::SignalTable;
 
 /// A trace may extend this far beyond the caller's time hint.
-const SLACK: i64 = 3_600_000_000_000;
+pub(crate) const SLACK: i64 = 3_600_000_000_000;
 
 /// Returns the scan for a trace's rows. The hint is in Unix nanoseconds, both inclusive.
 pub(crate) async fn plan(

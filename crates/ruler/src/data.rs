@@ -26,6 +26,9 @@ pub(crate) trait Source: Send + Sync {
     /// Like `promql`, for a metric query of LogQL.
     async fn logql(&self, query: &Arc<Metric>, params: Params) -> Result<(Value, bool), String>;
 
+    /// Like `promql`, for a metrics query of TraceQL.
+    async fn traceql(&self, query: &Arc<bonghwa_traceql::Query>, params: Params) -> Result<(Value, bool), String>;
+
     async fn sql(&self, query: &str) -> Result<Rows, String>;
 }
 
@@ -85,6 +88,12 @@ impl Source for Reader {
 
     async fn logql(&self, query: &Arc<Metric>, params: Params) -> Result<(Value, bool), String> {
         let answer = self.data.engine.logql(&self.tenants(&[Signal::Logs])?, query.clone(), params, Caching::Off).await;
+        let (answer, missing) = answer.map_err(|error| error.to_string())?.0.into_parts();
+        Ok((answer.value, !missing.is_empty()))
+    }
+
+    async fn traceql(&self, query: &Arc<bonghwa_traceql::Query>, params: Params) -> Result<(Value, bool), String> {
+        let answer = self.data.engine.traceql(&self.tenants(&[Signal::Traces])?, query.clone(), params).await;
         let (answer, missing) = answer.map_err(|error| error.to_string())?.0.into_parts();
         Ok((answer.value, !missing.is_empty()))
     }

@@ -225,7 +225,7 @@ impl BlockReader {
             tests.extend(resolved.test(comparison));
         }
         stats.row_groups_by_statistics = self.drop_granules(&mut row_groups, &tests);
-        if let Some(ids) = &predicate.trace_ids {
+        if let Some(ids) = predicate.trace_ids.as_ref().filter(|ids| ids.len() <= Predicate::MANY_TRACE_IDS) {
             let hashes: Vec<Vec<u64>> = ids.iter().map(|id| vec![hash_trace_id(id)]).collect();
             stats.row_groups_by_trace_id = self.filter(&mut row_groups, FilterKind::TraceIds, &hashes).await?;
         }

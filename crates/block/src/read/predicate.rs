@@ -29,6 +29,11 @@ pub struct Predicate {
     pub comparisons: Vec<Comparison>,
 }
 
+impl Predicate {
+    /// With more trace ids than this, the trace-id filter would rule out hardly any granule, so it is not read.
+    pub const MANY_TRACE_IDS: usize = 200;
+}
+
 impl Default for Predicate {
     fn default() -> Self {
         Predicate {

@@ -77,6 +77,12 @@ impl Gate {
         // PromQL and LogQL label each series with its tenant if they read several, so they get only those with their data.
         let signals = match request.uri().path() {
             path if path.starts_with("/loki/") => &[Signal::Logs][..],
+            path if ["/api/search", "/api/v2/search", "/api/metrics/", "/jaeger/api/"]
+                .iter()
+                .any(|api| path.contains(api)) =>
+            {
+                &[Signal::Traces]
+            }
             path if path.ends_with("/sql") || path.contains("/traces/") => &Signal::ALL,
             _ => &[Signal::Metrics],
         };

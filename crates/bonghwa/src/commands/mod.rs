@@ -11,3 +11,5 @@ pub mod query;
 pub mod ring;
 pub mod rules;
 mod table;
+pub mod trace;
+mod traceql;

@@ -45,7 +45,7 @@ pub struct PromqlArgs {
 
 /// Output formats.
 #[derive(Clone, Copy, ValueEnum)]
-enum Output {
+pub(super) enum Output {
     /// Aligned columns.
     Table,
     /// The server's JSON response.

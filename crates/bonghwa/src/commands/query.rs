@@ -8,7 +8,7 @@ use futures::StreamExt;
 
 use super::client::Address;
 use super::table::{self, Row};
-use super::{logql, promql};
+use super::{logql, promql, traceql};
 
 /// A query language.
 #[derive(Subcommand)]
@@ -27,6 +27,8 @@ pub enum QueryCommand {
     Promql(promql::PromqlArgs),
     /// Search logs, or evaluate a metric query over them.
     Logql(logql::QueryArgs),
+    /// Search traces, or evaluate a metrics query over spans.
+    Traceql(traceql::QueryArgs),
 }
 
 /// Output formats.
@@ -48,6 +50,7 @@ pub async fn run(command: QueryCommand) -> Result<()> {
         QueryCommand::Sql { query, output, address } => (query, output, address),
         QueryCommand::Promql(args) => return promql::run(args).await,
         QueryCommand::Logql(args) => return logql::query(args).await,
+        QueryCommand::Traceql(args) => return traceql::query(args).await,
     };
     let accept = match output {
         Output::Table | Output::Ndjson => "application/x-ndjson",

@@ -8,7 +8,7 @@ use bonghwa_query::Scanned;
 use bonghwa_timeseries::Answer;
 use serde_json::{Value, json};
 
-use super::call::{Call, Result};
+use crate::call::{Call, Result};
 use crate::prometheus::answers::{self, START, Shape, envelope, list, written};
 
 /// The maximum number of series in a response. A longer response is truncated, and gets a warning.

@@ -10,7 +10,7 @@ use bonghwa_timeseries::MatchOp;
 use http::StatusCode;
 use serde_json::json;
 
-use super::call::{Call, HOUR, MILLI, Result, wrong};
+use crate::call::{Call, HOUR, MILLI, Result, wrong};
 use crate::error::ApiError;
 use crate::prometheus::delete;
 

@@ -8,8 +8,8 @@ use bonghwa_query::{CountBy, CountsQuery, Direction, LinesQuery};
 use bonghwa_timeseries::Labels;
 use serde_json::{Value, json};
 
-use super::call::{Call, Result, SECOND};
 use super::index::total;
+use crate::call::{Call, Result, SECOND};
 use crate::prometheus::answers::{success, written};
 
 /// The maximum number of log patterns in a response. The most frequent ones are kept.

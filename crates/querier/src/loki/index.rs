@@ -11,7 +11,7 @@ use bonghwa_timeseries::{Labels, Point, Sample, SeriesPoints, Value};
 use serde_json::json;
 
 use super::answers::MAX_SERIES;
-use super::call::{Call, HOUR, MILLI, Result};
+use crate::call::{Call, HOUR, MILLI, Result};
 use crate::prometheus::answers::listed;
 
 /// The default length of the time range for requests that list labels or series.

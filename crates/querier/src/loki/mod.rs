@@ -1,11 +1,11 @@
 //! Loki's HTTP API. Its errors are plain text.
 
 mod answers;
-mod call;
 mod delete;
 mod detected;
 mod index;
 mod query;
+mod reads;
 mod status;
 mod tail;
 

@@ -8,7 +8,7 @@ use bonghwa_logql::{Category, Line, Metric, Query, Selector};
 use bonghwa_query::{Direction, LinesQuery, QueryError};
 use bonghwa_timeseries::{Matcher, Params, quote};
 
-use super::call::{Call, HOUR, MAX_LINES, MILLI, Result, wrong};
+use crate::call::{Call, HOUR, MAX_LINES, MILLI, Result, wrong};
 use crate::prometheus::query::caching;
 
 const DEFAULT_LINES: usize = 100;

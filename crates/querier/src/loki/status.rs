@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::answers::MAX_SERIES;
-use super::call::{Call, MAX_LINES, Result};
+use crate::call::{Call, MAX_LINES, Result};
 
 /// The Loki version that Bonghwa reports. Clients use it to decide which features are available.
 const VERSION: &str = "3.6.0";
@@ -13,8 +13,7 @@ pub(super) async fn format(call: Call) -> Result {
 }
 
 pub(super) async fn build(call: Call) -> Result {
-    let revision = concat!("bonghwa-", env!("CARGO_PKG_VERSION"));
-    call.json(json!({ "version": VERSION, "revision": revision, "branch": "", "buildUser": "", "buildDate": "", "goVersion": "" }))
+    call.build_info(VERSION)
 }
 
 pub(super) async fn limits(call: Call) -> Result {

@@ -22,8 +22,8 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 
 use super::answers::{CATEGORIZED, labels, streams};
-use super::call::{Call, HOUR, Result, SECOND, wrong};
 use crate::Querier;
+use crate::call::{Call, HOUR, Result, SECOND, wrong};
 use crate::error::ApiError;
 
 const POLL: Duration = Duration::from_millis(100);

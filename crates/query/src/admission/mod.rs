@@ -2,6 +2,7 @@
 //! [`lifetime`]. All queries share one [`memory_pool`]. [`held`] counts the series and samples that a query has read.
 
 pub(crate) mod answer;
+pub(crate) mod charge;
 pub(crate) mod held;
 pub(crate) mod lifetime;
 pub(crate) mod memory_pool;

@@ -13,8 +13,9 @@ use bonghwa_timeseries::Labels;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use super::rows::{Charge, Rows};
+use super::rows::Rows;
 use super::scan::{Scanned, Sink, rows_in};
+use crate::admission::charge::Charge;
 use crate::admission::lifetime::Lifetime;
 use crate::engine::Views;
 use crate::range::tenants::TENANT_LABEL;
@@ -102,7 +103,7 @@ impl Engine {
         let scans = self.scans(views, &query.selector, &query.time, lifetime);
         let Some((any, _)) = scans.first() else { return Ok(Default::default()) };
         let lines: u64 = scans.iter().flat_map(|(_, view)| rows_in(view, &query.time)).map(|rows| rows.items).sum();
-        let counts = Mutex::new((LineCounts::new(), Charge::new(any)));
+        let counts = Mutex::new((LineCounts::new(), Charge::new(&any.lifetime, any.bounds)));
         let counter = Arc::new(Counter { query, is_exact: lines <= EXACT_LINES, counts });
         for (scan, view) in &scans {
             scan.run(view, counter.clone()).await?;

@@ -12,8 +12,9 @@ use bonghwa_streams::{BODY, SERVICE, Search, TIME};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use super::rows::{Charge, Rows};
+use super::rows::Rows;
 use super::scan::{Scanned, Sink};
+use crate::admission::charge::Charge;
 use crate::admission::lifetime::Lifetime;
 use crate::engine::Views;
 use crate::range::tenants::TENANT_LABEL;
@@ -94,7 +95,8 @@ impl Engine {
     ) -> Result<Lines, QueryError> {
         let scans = self.scans(views, &query.selector, &query.time, lifetime);
         let Some((any, _)) = scans.first().filter(|_| query.limit > 0) else { return Ok(Default::default()) };
-        let first = Arc::new(First { query, kept: Mutex::new((BTreeMap::new(), Charge::new(any))) });
+        let first =
+            Arc::new(First { query, kept: Mutex::new((BTreeMap::new(), Charge::new(&any.lifetime, any.bounds))) });
         for (scan, view) in &scans {
             scan.run(view, first.clone()).await?;
         }

@@ -15,8 +15,9 @@ use foldhash::HashMap;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use super::rows::{Charge, Rows};
+use super::rows::Rows;
 use super::scan::{Scan, Scanned, Sink, rows_in};
+use crate::admission::charge::Charge;
 use crate::admission::held::Held;
 use crate::range::language::{Language, Margins, Probe, Request, Selected};
 use crate::storage::found::Found;
@@ -80,8 +81,10 @@ impl Language for LogQl {
     fn read<'a>(&'a self, request: Request<'a>) -> BoxFuture<'a, Result<Selected, QueryError>> {
         Box::pin(async move {
             let (scan, range) = self.scan(&request)?;
-            let (buckets, series) =
-                (Buckets::new(request.selection), Mutex::new((HashMap::default(), Charge::new(&scan))));
+            let (buckets, series) = (
+                Buckets::new(request.selection),
+                Mutex::new((HashMap::default(), Charge::new(&scan.lifetime, scan.bounds))),
+            );
             let sampler = Arc::new(Sampler { range: range.clone(), buckets, held: request.held.clone(), series });
             Arc::new(scan).run(request.view, sampler.clone()).await?;
             let series = std::mem::take(&mut sampler.series.lock().0).into_iter().map(|(labels, samples)| {

@@ -14,45 +14,10 @@ use bonghwa_streams::{BODY, LEVEL, TIME, Table};
 
 use super::scan::Scan;
 use crate::QueryError;
-use crate::admission::memory_pool::Lease;
+use crate::admission::charge::Charge;
 use crate::range::evaluate::stopped;
 use crate::storage::deleted::Deleted;
 use crate::storage::plan::Unit;
-
-/// Memory that is charged to a query until this value is dropped.
-pub(super) struct Charge {
-    memory: Arc<Lease>,
-    bytes: u64,
-    limit: u64,
-}
-
-impl Charge {
-    pub fn new(scan: &Scan) -> Self {
-        Charge { memory: scan.lifetime.memory.clone(), bytes: 0, limit: scan.bounds.memory_bytes as u64 }
-    }
-
-    pub fn add(&mut self, bytes: usize) -> Result<(), QueryError> {
-        self.bytes += bytes as u64;
-        self.memory.hold(bytes as u64)?;
-        let (what, key) = ("bytes of lines and labels", "query.memory_bytes");
-        if self.bytes > self.limit {
-            Err(QueryError::Limit { what, reached: self.bytes, limit: self.limit, key })
-        } else {
-            Ok(())
-        }
-    }
-
-    pub fn release(&mut self, bytes: usize) {
-        self.bytes -= bytes as u64;
-        self.memory.let_go(bytes as u64);
-    }
-}
-
-impl Drop for Charge {
-    fn drop(&mut self) {
-        self.memory.let_go(self.bytes);
-    }
-}
 
 /// Rows that a scan processes together: adjacent granules of one row group, or consecutive batches of a tail.
 pub(super) struct Rows {

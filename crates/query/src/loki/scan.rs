@@ -20,7 +20,8 @@ use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 
 use super::lines::Direction;
-use super::rows::{Charge, Rows, bytes_of};
+use super::rows::{Rows, bytes_of};
+use crate::admission::charge::Charge;
 use crate::admission::held::Bounds;
 use crate::admission::lifetime::Lifetime;
 use crate::engine::Views;
@@ -244,7 +245,7 @@ impl Scan {
     fn rows(self: &Arc<Self>, part: &Part, numbers: Range<usize>) -> Rows {
         let table = Table { numbers: (numbers.start as u32..numbers.end as u32).collect(), columns: Vec::new() };
         let (scan, unit, time) = (self.clone(), part.unit.clone(), part.time.clone());
-        Rows { scan, unit, range: part.rows.clone(), time, table, charge: Charge::new(self) }
+        Rows { scan, unit, range: part.rows.clone(), time, table, charge: Charge::new(&self.lifetime, self.bounds) }
     }
 
     async fn deliver(&self, rows: Rows, plan: &TablePlan, sink: Arc<dyn Sink>) -> Result<(), QueryError> {

@@ -14,7 +14,7 @@ use crate::data::{Rows, Source};
 type Parse = fn(&str, &GroupSpec) -> Result<Box<dyn Expression>, String>;
 
 pub(crate) const LOGQL: &str = "logql";
-const LANGUAGES: [(&str, Parse); 3] = [("promql", promql), (LOGQL, logql), ("sql", sql)];
+const LANGUAGES: [(&str, Parse); 4] = [("promql", promql), (LOGQL, logql), ("sql", sql), ("traceql", traceql)];
 
 /// The parsed `expr` of a rule.
 #[async_trait]
@@ -77,6 +77,31 @@ pub(super) fn are_logql(texts: &[&str]) -> bool {
     let mut with_selector = texts.iter().filter(|text| text.contains('{'));
     with_selector.clone().any(|text| bonghwa_logql::Query::parse(text).is_ok() && Query::parse(text).is_err())
         || with_selector.next().is_some() && texts.iter().all(is_valid)
+}
+
+/// A rule expression in TraceQL. It covers the spans that started in the last five minutes.
+fn traceql(text: &str, _: &GroupSpec) -> Result<Box<dyn Expression>, String> {
+    match bonghwa_traceql::Query::parse(text).map_err(|error| error.to_string())? {
+        query if query.is_metrics() => Ok(Box::new(Arc::new(query))),
+        _ => Err("it must give numbers: add a stage such as | rate() > 0".into()),
+    }
+}
+
+#[async_trait]
+impl Expression for Arc<bonghwa_traceql::Query> {
+    async fn evaluate(&self, source: &dyn Source, time: i64) -> Result<(Vec<Sample>, bool), String> {
+        let (mut samples, partial) = samples(source.traceql(self, Params::instant(time)).await?, false)?;
+        // A count of zero may only mean that the spans could not be reached.
+        samples.retain(|sample| !partial || sample.point != Point::Float(0.0));
+        for Sample { labels, .. } in &mut samples {
+            // Templates cannot name a label with dots, so `resource.service.name` becomes `resource_service_name`.
+            let name = |field: &str| field.trim_start_matches('.').replace(|c: char| !c.is_alphanumeric(), "_");
+            *labels = Labels::new(
+                bonghwa_traceql::typed_labels(labels).map(|(field, value)| (name(field), value.to_string())),
+            );
+        }
+        Ok((samples, partial))
+    }
 }
 
 /// Returns the samples of a result. A rule that tests for absence gets none from a partial result.

@@ -53,6 +53,10 @@ impl Source for TestSeries {
         Err("a unit test has no logs: keep LogQL rules in a file of their own".into())
     }
 
+    async fn traceql(&self, _: &Arc<bonghwa_traceql::Query>, _: Params) -> Result<(Value, bool), String> {
+        Err("a unit test has no spans: keep TraceQL rules in a file of their own".into())
+    }
+
     async fn sql(&self, _: &str) -> Result<Rows, String> {
         Err("a unit test has no tables: keep SQL rules in a file of their own".into())
     }

@@ -1,5 +1,4 @@
-# Bonghwa answers PromQL, LogQL, SQL (through the Infinity plugin) and traces by their id. It does not answer TraceQL
-# and Tempo's search yet.
+# Bonghwa answers PromQL, LogQL, TraceQL, and SQL through the Infinity plugin.
 apiVersion: 1
 datasources:
   - name: Bonghwa SQL

@@ -1,15 +1,15 @@
-//! One request to Loki's API: its parameters, and the queries that it makes. All times are Unix nanoseconds.
+//! One request to Loki's or Tempo's API. Both read times and limits alike, and send errors as plain text. All times are
+//! Unix nanoseconds.
 
 use std::ops::RangeInclusive;
-use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::{FromRequest, Request};
 use axum::response::{IntoResponse, Response};
 use bonghwa_cluster::seam;
-use bonghwa_logql::{Line, Selector, duration_seconds};
+use bonghwa_logql::duration_seconds;
 use bonghwa_model::TenantSet;
-use bonghwa_query::{CountsQuery, LineCounts, LinesQuery, MetricsAnswer, QueryError, Scanned};
+use bonghwa_query::{MetricsAnswer, QueryError, Scanned};
 use bonghwa_timeseries::ParseError;
 use chrono::DateTime;
 
@@ -19,18 +19,18 @@ use crate::prometheus::params::{Params, invalid};
 use crate::prometheus::query::MOST_POINTS;
 use crate::{Querier, request};
 
-pub(super) const MILLI: i64 = 1_000_000;
-pub(super) const SECOND: i64 = 1_000 * MILLI;
-pub(super) const HOUR: i64 = 3_600 * SECOND;
+pub(crate) const MILLI: i64 = 1_000_000;
+pub(crate) const SECOND: i64 = 1_000 * MILLI;
+pub(crate) const HOUR: i64 = 3_600 * SECOND;
 /// The maximum number of lines in an answer.
-pub(super) const MAX_LINES: usize = 100_000;
+pub(crate) const MAX_LINES: usize = 100_000;
 /// Time parameters are capped at this value, in the year 2116, so that time arithmetic cannot overflow.
 const LATEST: i64 = i64::MAX / 2;
 
-pub(super) type Result<T = Response> = std::result::Result<T, Refusal>;
+pub(crate) type Result<T = Response> = std::result::Result<T, Refusal>;
 
 /// An error that is sent as plain text.
-pub(super) struct Refusal(ApiError);
+pub(crate) struct Refusal(ApiError);
 
 impl From<ApiError> for Refusal {
     fn from(error: ApiError) -> Self {
@@ -56,11 +56,11 @@ impl IntoResponse for Refusal {
     }
 }
 
-pub(super) fn wrong(name: &str, problem: impl Into<String>) -> Refusal {
+pub(crate) fn wrong(name: &str, problem: impl Into<String>) -> Refusal {
     invalid(name, problem.into()).into()
 }
 
-pub(super) struct Call {
+pub(crate) struct Call {
     pub querier: Querier,
     pub params: Params,
     pub tenants: TenantSet,
@@ -122,11 +122,6 @@ impl Call {
         if end < start { Err(wrong("end", "end timestamp must not be before start time")) } else { Ok(start..=end) }
     }
 
-    /// Reads the time range of a log query. The end is exclusive, unless it equals the start.
-    pub fn range_of_lines(&self) -> Result<RangeInclusive<i64>> {
-        self.range(HOUR).map(RangeInclusive::into_inner).map(|(start, end)| start..=(end - 1).max(start))
-    }
-
     pub fn step(&self, time: &RangeInclusive<i64>) -> Result<i64> {
         let length = time.end() - time.start();
         match self.duration("step")?.unwrap_or((length / SECOND / 250).max(1) * SECOND) {
@@ -138,17 +133,6 @@ impl Call {
         }
     }
 
-    /// Parses the parameter `query` as a log query. If the parameter is missing, all streams are selected.
-    pub fn selector(&self) -> Result<Arc<Selector>> {
-        Ok(Selector::parse_any(self.params.get("query").unwrap_or("{}"))?.into())
-    }
-
-    /// Returns whether the response must list stream labels, structured metadata and parsed labels separately.
-    pub fn categorizes(&self) -> bool {
-        let flags = self.params.headers.get_all("x-loki-response-encoding-flags").iter();
-        flags.filter_map(|flags| flags.to_str().ok()).any(|flags| flags.contains("categorize-labels"))
-    }
-
     /// Records a query's statistics and unreachable partitions for the response, and returns the query's result.
     pub fn noted<T>(&mut self, scanned: Scanned, answer: MetricsAnswer<T>) -> T {
         self.cost = (scanned, answer.took.0, answer.took.1);
@@ -158,19 +142,20 @@ impl Call {
         answer.answer
     }
 
-    pub async fn lines(&mut self, query: LinesQuery) -> Result<Vec<Line>> {
-        let found = self.querier.engine.lines(&self.tenants, query).await?;
-        Ok(self.noted(found.answer.1, found).0)
-    }
-
-    pub async fn count(&mut self, query: CountsQuery) -> Result<LineCounts> {
-        let found = self.querier.engine.count_lines(&self.tenants, query).await?;
-        Ok(self.noted(found.answer.1, found).0)
-    }
-
     /// Builds a JSON response without the usual `status` and `data` wrapper.
     pub fn json(&self, body: serde_json::Value) -> Result {
-        Ok((self.partial.header(), axum::Json(body)).into_response())
+        self.json_text(body.to_string())
+    }
+
+    pub fn json_text(&self, body: String) -> Result {
+        Ok((self.partial.header(), [(http::header::CONTENT_TYPE, "application/json")], body).into_response())
+    }
+
+    /// Answers with the version of Loki or Tempo that Bonghwa stands in for.
+    pub fn build_info(&self, version: &str) -> Result {
+        let revision = concat!("bonghwa-", env!("CARGO_PKG_VERSION"));
+        let unknown = ["branch", "buildUser", "buildDate", "goVersion"].map(|key| (key, ""));
+        self.json([("version", version), ("revision", revision)].into_iter().chain(unknown).collect())
     }
 }
 

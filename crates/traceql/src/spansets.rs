@@ -1,0 +1,227 @@
+//! Evaluates the pipeline of a query on one trace. A spanset is a group of its spans.
+
+use std::collections::BTreeMap;
+
+use bonghwa_timeseries::{AggregateOp, BinaryOp};
+
+use crate::{Expr, Field, Query, Trace, Value};
+
+/// A group of spans that a query selected in one trace.
+#[derive(Clone, Debug, Default)]
+pub struct Spanset {
+    /// The sorted positions of the spans in [`Trace::spans`].
+    pub spans: Vec<usize>,
+    /// The values of the `by()` stages and aggregates that the group passed, each with its text in the query.
+    pub attributes: Vec<(String, Value<'static>)>,
+}
+
+/// A stage of a pipeline. It turns spansets into other spansets.
+#[derive(Clone)]
+pub(crate) enum Stage {
+    Filter(Expr),
+    Combine(Box<Stage>, Operator, Box<Stage>),
+    Pipeline(Vec<Stage>),
+    By(String, Expr),
+    Coalesce,
+    /// Keeps the spansets whose aggregates pass a filter. In that filter, a field stands for one of the aggregates.
+    Having(Expr, Vec<Aggregate>),
+}
+
+#[derive(Clone)]
+pub(crate) struct Aggregate {
+    pub text: String,
+    pub op: AggregateOp,
+    pub of: Expr,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) enum Operator {
+    And,
+    Or,
+    /// Selects the spans of the right side that have this relation to a span of the left side.
+    Related(Relation),
+    /// Selects the spans of the right side that lack the relation.
+    Unrelated(Relation),
+    /// Selects the related spans of both sides.
+    Union(Relation),
+}
+
+#[derive(Clone, Copy)]
+pub(crate) enum Relation {
+    Child,
+    Parent,
+    Descendant,
+    Ancestor,
+    Sibling,
+}
+
+impl Query {
+    /// Returns the groups of spans that the query selects in a trace.
+    pub fn spansets(&self, trace: &Trace) -> Vec<Spanset> {
+        let all = Spanset { spans: (0..trace.spans.len()).collect(), attributes: Vec::new() };
+        self.pipeline.apply(trace, &self.fields, vec![all])
+    }
+
+    /// Returns a filter on single spans. Every matching trace has a span that passes it.
+    pub fn candidates(&self) -> Expr {
+        self.pipeline.candidates(&self.fields)
+    }
+
+    /// Returns whether the query must see whole traces. If not, it selects exactly the [`Query::candidates`].
+    pub fn needs_traces(&self) -> bool {
+        self.fields.iter().any(Field::needs_trace) || !self.pipeline.is_filter()
+    }
+}
+
+impl Stage {
+    fn is_filter(&self) -> bool {
+        match self {
+            Stage::Filter(_) => true,
+            Stage::Pipeline(stages) => stages.iter().all(Stage::is_filter),
+            Stage::Combine(left, Operator::Or, right) => left.is_filter() && right.is_filter(),
+            _ => false,
+        }
+    }
+
+    fn candidates(&self, fields: &[Field]) -> Expr {
+        match self {
+            Stage::Filter(filter) => filter.without_trace(fields),
+            Stage::Combine(left, op, right) => match (op, right.candidates(fields)) {
+                (Operator::Or, right) => left.candidates(fields).join(BinaryOp::Or, right),
+                (Operator::Unrelated(_), right) => right,
+                (_, right) if right.is_true() => left.candidates(fields),
+                (_, right) => right,
+            },
+            Stage::Pipeline(stages) => {
+                // After the first stage that combines spans, a filter may pass another span than the earlier ones.
+                let leading = stages.iter().take_while(|stage| stage.is_filter()).count() + 1;
+                stages
+                    .iter()
+                    .take(leading)
+                    .fold(Expr::TRUE, |all, stage| all.join(BinaryOp::And, stage.candidates(fields)))
+            }
+            Stage::By(..) | Stage::Coalesce | Stage::Having(..) => Expr::TRUE,
+        }
+    }
+
+    fn apply(&self, trace: &Trace, fields: &[Field], mut sets: Vec<Spanset>) -> Vec<Spanset> {
+        let value = |expr: &Expr, span: usize| expr.evaluate(&|field| trace.value(fields, span, field)).first().owned();
+        match self {
+            Stage::Filter(filter) => {
+                sets.iter_mut().for_each(|set| set.spans.retain(|span| value(filter, *span) == Value::Bool(true)));
+            }
+            Stage::Combine(left, op, right) => sets.iter_mut().for_each(|set| {
+                let [left, right] = [left, right].map(|side| union(side.apply(trace, fields, vec![set.clone()])));
+                set.spans = op.apply(trace, &left, &right);
+            }),
+            Stage::Pipeline(stages) => sets = stages.iter().fold(sets, |sets, stage| stage.apply(trace, fields, sets)),
+            Stage::By(text, expr) => {
+                sets = sets.iter().flat_map(|set| set.split(text, |span| value(expr, span))).collect()
+            }
+            Stage::Coalesce => sets = vec![Spanset { spans: union(sets), attributes: Vec::new() }],
+            Stage::Having(filter, aggregates) => sets.retain_mut(|Spanset { spans, attributes }| {
+                let first = attributes.len();
+                attributes.extend(
+                    aggregates.iter().map(|a| (a.text.clone(), a.apply(spans.iter().map(|s| value(&a.of, *s))))),
+                );
+                filter.holds(&|at| attributes[first + at].1.borrowed())
+            }),
+        }
+        sets.retain(|set| !set.spans.is_empty());
+        sets
+    }
+}
+
+fn union(sets: Vec<Spanset>) -> Vec<usize> {
+    sorted(sets.into_iter().flat_map(|set| set.spans).collect())
+}
+
+fn sorted(mut spans: Vec<usize>) -> Vec<usize> {
+    spans.sort();
+    spans.dedup();
+    spans
+}
+
+impl Spanset {
+    fn split(&self, text: &str, value: impl Fn(usize) -> Value<'static>) -> Vec<Spanset> {
+        let mut groups = BTreeMap::new();
+        for (span, value) in self.spans.iter().map(|span| (*span, value(*span))) {
+            let group = groups.entry(format!("{value:?}")).or_insert_with(|| Spanset {
+                spans: Vec::new(),
+                attributes: [self.attributes.clone(), vec![(text.into(), value)]].concat(),
+            });
+            group.spans.push(span);
+        }
+        groups.into_values().collect()
+    }
+}
+
+impl Aggregate {
+    /// Aggregates the numbers among some values. Returns nil if there is no number.
+    fn apply(&self, values: impl Iterator<Item = Value<'static>>) -> Value<'static> {
+        let numbers = Vec::from_iter(values.filter(|value| value.number().is_some()));
+        let order = |a: &&Value, b: &&Value| a.order(b).unwrap_or(std::cmp::Ordering::Equal);
+        let sum = numbers.iter().cloned().reduce(|sum, value| sum.calculate(BinaryOp::Add, &value));
+        let result = match self.op {
+            AggregateOp::Min => numbers.iter().min_by(order).cloned(),
+            AggregateOp::Max => numbers.iter().max_by(order).cloned(),
+            AggregateOp::Avg => sum.map(|sum| sum.calculate(BinaryOp::Div, &Value::Float(numbers.len() as f64))),
+            _ => sum,
+        };
+        match (numbers.first(), result.as_ref().and_then(Value::number)) {
+            (Some(Value::Duration(_)), Some(nanos)) => Value::Duration(nanos as i64),
+            _ => result.unwrap_or_default(),
+        }
+    }
+}
+
+impl Operator {
+    fn apply(self, trace: &Trace, left: &[usize], right: &[usize]) -> Vec<usize> {
+        match self {
+            Operator::And if left.is_empty() || right.is_empty() => Vec::new(),
+            Operator::And | Operator::Or => sorted([left, right].concat()),
+            Operator::Related(relation) => relation.select(trace, left, right, true),
+            Operator::Unrelated(relation) => relation.select(trace, left, right, false),
+            Operator::Union(relation) => sorted(
+                [relation.select(trace, left, right, true), relation.inverse().select(trace, right, left, true)]
+                    .concat(),
+            ),
+        }
+    }
+}
+
+impl Relation {
+    fn inverse(self) -> Self {
+        match self {
+            Relation::Child => Relation::Parent,
+            Relation::Parent => Relation::Child,
+            Relation::Descendant => Relation::Ancestor,
+            Relation::Ancestor => Relation::Descendant,
+            Relation::Sibling => Relation::Sibling,
+        }
+    }
+
+    /// Returns the spans of `right` that have, or lack, this relation to some span of `left`. Both lists are sorted.
+    fn select(self, Trace { nodes, .. }: &Trace, left: &[usize], right: &[usize], has: bool) -> Vec<usize> {
+        let mut parents = Vec::from_iter(left.iter().filter_map(|span| nodes[*span].parent));
+        parents.sort_unstable();
+        let children = |of: usize| parents.partition_point(|p| *p <= of) - parents.partition_point(|p| *p < of);
+        let is_left = |span: usize| left.binary_search(&span).is_ok();
+        let (mut earlier, mut covered) = (left.iter().peekable(), 0);
+        let mut is_related = |span: usize| match self {
+            Relation::Child => nodes[span].parent.is_some_and(is_left),
+            Relation::Parent => children(span) > 0,
+            Relation::Sibling => nodes[span].parent.is_some_and(|parent| children(parent) > usize::from(is_left(span))),
+            Relation::Ancestor => {
+                left.get(left.partition_point(|own| *own <= span)).is_some_and(|next| *next < nodes[span].end)
+            }
+            Relation::Descendant => {
+                while let Some(own) = earlier.next_if(|own| **own < span) {
+                    covered = nodes[*own].end.max(covered);
+                }
+                span < covered
+            }
+        };
+        right.iter().copied().filter(|span| is_related(*span) == has).collect()
+    }
+}

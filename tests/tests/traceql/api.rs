@@ -1,0 +1,149 @@
+//! The answers of Tempo's and Jaeger's APIs field by field, the commands, and rules.
+
+use std::time::Duration;
+
+use bonghwa_testkit::{Store, tools, wait};
+use serde_json::json;
+
+use super::*;
+
+async fn shop() -> Result<(Server, i64)> {
+    let (server, base) = (Server::start(Store::Local).await?, base_time()?);
+    let rows = [
+        r#"11 - 10 1000 order :kind="server" items=3"#,
+        "12 11 10 250 check",
+        "13 11 10.25 250 audit",
+        "21 - 70 5 ping",
+    ];
+    load(&server, r#"shop env="prod""#, &rows, base).await?;
+    load(
+        &server,
+        "bank",
+        &[r#"14 11 10.25 750 pay :status="error""#, "event 20 retry attempt=2", "31 - 20 2000 sync"],
+        base,
+    )
+    .await?;
+    Ok((server, base))
+}
+
+#[tokio::test]
+async fn tempo_answers() -> Result<()> {
+    let (server, base) = shop().await?;
+    let ask = async |target: &str| get(&server, &format!("/tempo/api/{target};start={base};end={}", base + 120)).await;
+    let (start, millis) = (format!("{}000000000", base + 10), |seconds: i64| format!("{}000", base + seconds));
+    let three = |key| json!([{ "key": key, "value": { "intValue": "3" } }]);
+    let span = json!({ "spanID": "0000000000000011", "name": "order", "startTimeUnixNano": start,
+        "durationNanos": "1000000000", "attributes": three("items") });
+    let set = json!({ "spans": [span], "matched": 1, "attributes": [] });
+    let trace = json!({ "traceID": "1", "rootServiceName": "shop", "rootTraceName": "order", "startTimeUnixNano": start,
+        "durationMs": 1000, "spanSet": set, "spanSets": [set],
+        "serviceStats": { "bank": { "spanCount": 1, "errorCount": 1 }, "shop": { "spanCount": 3, "errorCount": 0 } } });
+    let id = json!([{ "key": "trace:id", "value": { "stringValue": format!("{:032}", 1) } }]);
+    let series = json!({ "labels": three("span.items"),
+        "samples": [{ "timestampMs": millis(60), "value": 1.0 }, { "timestampMs": millis(120), "value": 0.0 }],
+        "exemplars": [{ "labels": id, "value": 1.0, "timestampMs": millis(10) }] });
+    let one = |kind, value| json!([{ "type": kind, "value": value }]);
+    let cases = [
+        ("search?q={nestedSetParent<0 && .items > 2}", "traces", json!([trace])),
+        ("metrics/query_range?step=1m;q={.items > 2} | count_over_time() by (span.items)", "series", json!([series])),
+        ("metrics/query?q={} | max_over_time(duration)", "series", json!([{ "labels": [], "value": 2.0 }])),
+        ("search/tags?", "tagNames", json!(["attempt", "env", "items", "service.name"])),
+        ("v2/search/tags?scope=event", "scopes", json!([{ "name": "event", "tags": ["attempt"] }])),
+        ("search/tags?scope=resource;q={status=error}", "tagNames", json!(["service.name"])),
+        ("search/tag/service.name/values?", "tagValues", json!(["bank", "shop"])),
+        ("v2/search/tag/resource.service.name/values?limit=1", "tagValues", one("string", "bank")),
+        ("v2/search/tag/span.items/values?q={span.items=}", "tagValues", one("int", "3")),
+        ("v2/search/tag/status/values?q={name=`pay`}", "tagValues", one("keyword", "error")),
+        ("v2/search/tag/rootName/values?q={name=`pay`}", "tagValues", one("string", "order")),
+    ];
+    let searches = [
+        ("", "231"),
+        ("sort=duration", "312"),
+        ("sort=errors", "123"),
+        ("tags=service.name=AN items=3", "1"),
+        ("minDuration=1s;limit=1", "3"),
+    ];
+    for state in STATES {
+        move_to(&server, state).await?;
+        for (target, key, expected) in &cases {
+            assert_eq!(&ask(target).await?[key], expected, "{state}: {target}");
+        }
+        for (parameters, expected) in searches {
+            assert_eq!(found(&server, parameters).await?.concat(), expected, "{state}: {parameters}");
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn jaeger_answers() -> Result<()> {
+    let (server, base) = shop().await?;
+    let ask =
+        async |target: &str| get(&server, &format!("/jaeger/api/{target}")).await.map(|mut all| all["data"].take());
+    assert_eq!(ask("services").await?, json!(["bank", "shop"]));
+    assert_eq!(ask("services/bank/operations").await?, json!(["pay", "sync"]));
+    assert_eq!(ask("dependencies").await?, json!([{ "parent": "shop", "child": "bank", "callCount": 1 }]));
+    let (traces, id, start) = (ask("traces/1").await?, format!("{:032}", 1), base * 1_000_000 + 10_250_000);
+    let tag = |key, kind, value| json!({ "key": key, "type": kind, "value": value });
+    let fields = [tag("event", "string", json!("retry")), tag("attempt", "int64", json!(2))];
+    let pay = json!({ "traceID": id, "spanID": "0000000000000014", "operationName": "pay", "startTime": start,
+        "references": [{ "refType": "CHILD_OF", "traceID": id, "spanID": "0000000000000011" }], "duration": 750_000,
+        "tags": [tag("otel.status_code", "string", json!("ERROR")), tag("error", "bool", json!(true))],
+        "logs": [{ "timestamp": start + 20_000, "fields": fields }], "processID": "p2", "warnings": null });
+    assert_eq!(
+        [&traces[0]["spans"][3], &traces[0]["processes"]["p2"]],
+        [&pay, &json!({ "serviceName": "bank", "tags": [] })]
+    );
+    for more in
+        [r#"tags={"error":"true"}"#, "tag=attempt:2", "operation=pay", "maxDuration=1s", &format!("end={start}")]
+    {
+        assert_eq!(ask(&format!("traces?service=bank;{more}")).await?, traces, "{more}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn commands_print_traces_and_series() -> Result<()> {
+    let (server, _) = shop().await?;
+    let address = format!("--address={}", server.url(""));
+    let run = async |args: &[&str]| {
+        tools::run(&Vec::from_iter(args.iter().chain([&&*address]).map(|arg| arg.as_ref()))).await
+    };
+    let waterfall = [
+        "████████████████████████████████████████     1.0s  shop: order",
+        "██████████                                250.0ms    shop: check",
+        "          ░░░░░░░░░░                      250.0ms    shop: audit",
+        "          ██████████████████████████████  750.0ms    bank: pay  ERROR",
+    ];
+    assert_eq!(Vec::from_iter(run(&["trace", "1"]).await?.lines().take(4)), waterfall);
+    let table = run(&["query", "traceql", "{ status = error }", "--start=now-6h"]).await?;
+    assert!(table.contains("Z  1      1000  4      1       shop     order"), "{table}");
+    let table = run(&["query", "traceql", "{} | rate() by (name)", "--start=now-6h"]).await?;
+    assert!(table.contains(r#"{name="pay"}"#) && table.contains("(6 rows)"), "{table}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_rule_fires() -> Result<()> {
+    let server = Server::start(Store::Local).await?;
+    let expr = "{ status = error } | count_over_time() by (resource.service.name, span.code) > 1";
+    let group =
+        json!({ "name": "a", "language": "traceql", "interval": "1s", "rules": [{ "alert": "A", "expr": expr }] });
+    server
+        .http()
+        .post(server.url("/mimir/prometheus/config/v1/rules/team"))
+        .json(&group)
+        .send()
+        .await?
+        .error_for_status()?;
+    let rows =
+        [(1, 500), (2, 500), (3, 503)].map(|(n, code)| format!(r#"{n}1 - -9 1 pay :status="error" code={code}"#));
+    load(&server, "bank", &rows, UNIX_EPOCH.elapsed()?.as_secs() as i64).await?;
+    let labels = wait::until("the alert fires", Duration::from_secs(60), || async {
+        let alerts = get(&server, "/api/v1/alerts").await.map_err(|error| error.to_string())?;
+        let labels = Vec::from_iter(items(&alerts["data"]["alerts"]).map(|alert| alert["labels"].clone()));
+        if labels.is_empty() { Err(alerts.to_string()) } else { Ok(labels) }
+    });
+    assert_eq!(labels.await?, [json!({ "alertname": "A", "resource_service_name": "bank", "span_code": "500" })]);
+    Ok(())
+}
