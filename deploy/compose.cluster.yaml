@@ -12,6 +12,8 @@ x-node: &node
     BONGHWA_S3__ENDPOINT: http://s3:7070
     BONGHWA_S3__ACCESS_KEY_ID: bonghwa
     BONGHWA_S3__SECRET_ACCESS_KEY: bonghwa-secret
+    BONGHWA_METRICS__SPAN_METRICS__ENABLED: "true"
+    BONGHWA_METRICS__SERVICE_GRAPH__ENABLED: "true"
   read_only: true
   tmpfs: [/tmp]
   cap_drop: [ALL]

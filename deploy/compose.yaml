@@ -10,6 +10,8 @@ services:
     build: { context: .., dockerfile: deploy/Dockerfile }
     command: [serve, --data-dir=/var/lib/bonghwa, --node-name=bonghwa, --tenancy=single]
     environment:
+      BONGHWA_METRICS__SPAN_METRICS__ENABLED: "true"
+      BONGHWA_METRICS__SERVICE_GRAPH__ENABLED: "true"
       BONGHWA_RULER__TELEGRAM__CHAT_ID: ${TELEGRAM_CHAT_ID:-}
       BONGHWA_RULER__TELEGRAM__BOT_TOKEN_FILE: ${TELEGRAM_CHAT_ID:+/etc/bonghwa/telegram-token}
     ports: ["127.0.0.1:7800:7800"]

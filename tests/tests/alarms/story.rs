@@ -1,4 +1,5 @@
 //! A Spring Boot service with the Java agent fails and recovers, and Telegram says so. No rule file is written.
+//! Then a Python service calls it, and the dashboards and links of `deploy/grafana` must find the data.
 
 use std::time::Instant;
 
@@ -9,16 +10,13 @@ use super::*;
 #[tokio::test(flavor = "multi_thread")]
 async fn through_a_collector_that_was_set_up_for_loki_tempo_and_prometheus() -> Result<()> {
     let (world, otlp, exporter) = (World::new().await?, Program::address()?, Program::address()?);
-    let job =
-        json!({ "job_name": "otel-collector", "scrape_interval": "2s", "static_configs": [{ "targets": [exporter] }] });
-    world.file("scrape.yml", &json!({ "scrape_configs": [job] }).to_string())?;
-    let mut server = start(&world, "scrape: { config: '@DIR@/scrape.yml' }").await?;
+    let (mut server, _host) = start(&world, "", &[exporter.as_str()]).await?;
     let config = fixture("story/collector.yaml")?.replace("@OTLP@", &otlp).replace("@PROMETHEUS@", &exporter);
     let config = world
         .file("collector.yaml", &config.replace("@TEMPO@", &server.otlp_grpc()).replace("@LOKI@", &server.url("")))?;
     let _collector =
         Program::start(tools::installed("story/collector/otelcol")?, &[format!("--config={config}")], &otlp).await?;
-    let trace = fails_and_recovers(&world, &server, &format!("http://{otlp}"), "app_", "exported_job").await?;
+    let (trace, shop) = fails_and_recovers(&world, &server, &format!("http://{otlp}"), "app_", "exported_job").await?;
     // Dashboards for the `loki` exporter expect its labels, and its JSON around the body.
     for filter in ["attributes_exception_message=`no rate`", &format!("traceid=`{trace}` | resources_cluster=`dev`")] {
         let stream = "{exporter=`OTLP`, job=`checkout`, level=`ERROR`}";
@@ -26,24 +24,51 @@ async fn through_a_collector_that_was_set_up_for_loki_tempo_and_prometheus() -> 
     }
     let query = server.url("/api/v1/query?query=target_info or app_target_info");
     answers(&query, &[r#""exported_job":"checkout""#, r#""cluster":"dev""#]).await?;
+    shows_in_grafana(&server, shop).await?;
     server.stop().await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn straight_from_the_agent() -> Result<()> {
     let world = World::new().await?;
-    let mut server = start(&world, "metrics: { push_up: { min_silence: 6s } }").await?;
-    let trace = fails_and_recovers(&world, &server, &server.otlp_http(), "", "job").await?;
+    let (mut server, _host) = start(&world, "push_up: { min_silence: 6s }", &[]).await?;
+    let (trace, shop) = fails_and_recovers(&world, &server, &server.otlp_http(), "", "job").await?;
     answers(&server.url("/api/v1/query_exemplars?query=http_server_request_duration_seconds_bucket"), &[&trace])
         .await?;
     let first = "increase(http_server_request_duration_seconds_count{http_response_status_code='500'}[10m]) >= 1";
     answers(&server.url(&format!("/api/v1/query?query={first}")), &["checkout"]).await?;
+    shows_in_grafana(&server, shop).await?;
     world.chat.shows(&["FIRING", "Service down", "checkout"]).await?;
     server.stop().await
 }
 
-async fn start(world: &World, more: &str) -> Result<Server> {
-    world.server(&format!("tenancy: single\nruler: {{ {GROUP}, pack: {{ error_window: 12s }} }}\n{more}")).await
+/// Starts a server and a node_exporter. The server scrapes itself, the node_exporter and the `collectors`.
+async fn start(world: &World, metrics: &str, collectors: &[&str]) -> Result<(Server, Program)> {
+    let host = Program::address()?;
+    // In a container, the default filters may leave no file system and no network device.
+    let flags = "disable-defaults cpu loadavg meminfo filesystem filesystem.fs-types-exclude=^$ netdev netdev.device-exclude=^$";
+    let mut args = Vec::from_iter(flags.split(' ').map(|flag| format!("--collector.{flag}")));
+    args.push(format!("--web.listen-address={host}"));
+    let node_exporter = Program::start(tools::node_exporter()?, &args, &host).await?;
+
+    let scrape = world.file("scrape.yml", "scrape_configs: []")?;
+    let config = format!(
+        "tenancy: single
+ruler: {{ {GROUP}, pack: {{ error_window: 12s }} }}
+scrape: {{ config: '{scrape}' }}
+metrics:
+  span_metrics: {{ interval: 2s }}
+  service_graph: {{ enabled: true, interval: 2s, wait: 60s }}
+  {metrics}"
+    );
+    let server = world.server(&config).await?;
+    let jobs = json!([
+        { "job_name": "bonghwa", "static_configs": [{ "targets": [server.url("").replace("http://", "")] }] },
+        { "job_name": "node", "static_configs": [{ "targets": [host] }] },
+        { "job_name": "otel-collector", "static_configs": [{ "targets": collectors }] },
+    ]);
+    world.file("scrape.yml", &json!({ "global": { "scrape_interval": "2s" }, "scrape_configs": jobs }).to_string())?;
+    Ok((server, node_exporter))
 }
 
 /// Checks that a LogQL query returns the service's error line.
@@ -52,8 +77,14 @@ async fn finds_the_error(server: &Server, query: &str) -> Result<()> {
     has(&answer, &[r#","No rate for <monthly> 요금"]"#]).context(query.to_owned())
 }
 
-/// Returns the id of the failed request's trace. The service is dead afterwards.
-async fn fails_and_recovers(world: &World, server: &Server, otlp: &str, prefix: &str, job: &str) -> Result<String> {
+/// Returns the id of the failed request's trace, and the service.
+async fn fails_and_recovers(
+    world: &World,
+    server: &Server,
+    otlp: &str,
+    prefix: &str,
+    job: &str,
+) -> Result<(String, Shop)> {
     let (built, address) = (tools::installed("story/shop/target")?.display().to_string(), Program::address()?);
     let args = [
         format!("-javaagent:{built}/dependency/provided/opentelemetry-javaagent.jar"),
@@ -62,7 +93,7 @@ async fn fails_and_recovers(world: &World, server: &Server, otlp: &str, prefix: 
         address.replace("127.0.0.1:", "-Dserver.port="),
     ];
     let fixed = "-Dserver.address=127.0.0.1 -Dotel.service.name=checkout -Dotel.metric.export.interval=2000 -XX:TieredStopAtLevel=1 shop.Shop";
-    let _shop = Program::start(
+    let process = Program::start(
         "java".into(),
         &Vec::from_iter(args.into_iter().chain(fixed.split(' ').map(Into::into))),
         &address,
@@ -109,5 +140,18 @@ async fn fails_and_recovers(world: &World, server: &Server, otlp: &str, prefix: 
     ensure!(
         edit.target == "editMessageText" && edit.body["message_id"] == reply.body["reply_parameters"]["message_id"]
     );
-    Ok(trace)
+    Ok((trace, Shop { _process: process, url: format!("http://{address}"), otlp: otlp.to_owned() }))
+}
+
+/// The running Spring Boot service.
+struct Shop {
+    _process: Program,
+    url: String,
+    otlp: String,
+}
+
+/// Calls the service from Python, and checks the dashboards and links. The service is dead afterwards.
+async fn shows_in_grafana(server: &Server, shop: Shop) -> Result<()> {
+    let urls = vec![server.url("").into(), shop.otlp.as_str().into(), shop.url.as_str().into()];
+    bonghwa_tests::python("grafana.py", urls, vec![]).await
 }

@@ -84,14 +84,14 @@ fn the_nodes_of_the_compose_files_are_configured_well() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_dashboards_questions_are_answered() -> Result<()> {
+async fn the_queries_of_the_sql_dashboard_return_rows() -> Result<()> {
     let mut server = Server::start(Store::Local).await?;
     let mut generator = Generator::new(seed::draw("dashboard"), 0, Generator::now() - 60_000_000_000);
     let sender = server.sender();
     for signal in Signal::ALL {
         sender.send(&generator.batch(signal, 200)).await;
     }
-    let text = std::fs::read_to_string(render::repository().join("deploy/grafana/dashboards/services.json"))?;
+    let text = std::fs::read_to_string(render::repository().join("deploy/grafana/dashboards/sql.json"))?;
     // As Grafana writes the bounds of the chosen time.
     let text = text.replace("${__from:date:iso}", "2020-01-01T00:00:00.000Z");
     let text = text.replace("${__to:date:iso}", "2100-01-01T00:00:00.000Z");
