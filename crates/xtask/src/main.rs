@@ -12,6 +12,7 @@ mod go;
 mod helm;
 mod licences;
 mod progress;
+mod python;
 mod rocksdb;
 mod setup;
 mod story;
@@ -67,6 +68,7 @@ enum Task {
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
 enum Stage {
     Format,
+    Python,
     Clippy,
     Docs,
     Test,
@@ -101,10 +103,11 @@ fn main() -> Result<()> {
 }
 
 fn ci(stages: &[Stage]) -> Result<()> {
-    let all = [Stage::Format, Stage::Clippy, Stage::Docs, Stage::Test];
+    let all = [Stage::Format, Stage::Python, Stage::Clippy, Stage::Docs, Stage::Test];
     for stage in if stages.is_empty() { &all[..] } else { stages } {
         match stage {
             Stage::Format => cargo::format()?,
+            Stage::Python => python::lint()?,
             Stage::Clippy => {
                 setup::build_tools()?;
                 cargo::clippy()?;

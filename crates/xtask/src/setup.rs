@@ -88,23 +88,29 @@ pub fn build_tools() -> Result<()> {
 
 /// Creates a virtual environment with the packages of `tests/python/requirements.txt`.
 pub fn python() -> Result<()> {
-    let wanted = std::fs::read_to_string(root().join("tests/python/requirements.txt"))?;
-    let venv = cache()?.join("venv");
+    venv("venv", "tests/python/requirements.txt", "the OpenTelemetry SDK, DuckDB, pyarrow and Kubernetes' schemas")
+        .map(drop)
+}
+
+/// Creates a virtual environment in the cache, unless it is up to date. Returns its directory of programs.
+pub fn venv(name: &str, requirements: &str, what: &str) -> Result<PathBuf> {
+    let wanted = std::fs::read_to_string(root().join(requirements))?;
+    let venv = cache()?.join(name);
     let stamp = venv.join("requirements.txt");
     if is(&stamp, &wanted) {
-        return Ok(());
+        return Ok(venv.join("bin"));
     }
     debian(&PYTHON)?;
     if venv.exists() {
         std::fs::remove_dir_all(&venv)?;
     }
-    say(&format!("installing the OpenTelemetry SDK, DuckDB, pyarrow and Kubernetes' schemas into {}", venv.display()));
+    say(&format!("installing {what} into {}", venv.display()));
     quietly("creating the virtual environment", Command::new("python3").args(["-m", "venv"]).arg(&venv))?;
     let mut pip = Command::new(venv.join("bin/pip"));
     pip.args(["install", "--disable-pip-version-check", "--requirement"]);
-    quietly("installing Python packages", pip.arg(root().join("tests/python/requirements.txt")))?;
+    quietly("installing Python packages", pip.arg(root().join(requirements)))?;
     std::fs::write(stamp, wanted)?;
-    Ok(())
+    Ok(venv.join("bin"))
 }
 
 /// Builds the OpenTelemetry Collector from `tests/collector/builder.yaml`.
