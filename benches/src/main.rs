@@ -10,12 +10,12 @@ mod bonghwa;
 mod budgets;
 mod compaction;
 mod ingest;
-mod logs;
 mod metrics;
 mod peers;
 mod process;
 mod queries;
 mod report;
+mod search;
 mod sender;
 mod setup;
 mod storage;
@@ -51,6 +51,8 @@ enum Command {
     Queries(Options),
     /// Searches and counts over 20 million log lines, cold and warm, and the delay of live tail
     Logs(Options),
+    /// A trace by its id, searches and metrics over 20 million spans, cold and warm
+    Traces(Options),
     /// Seconds from an error to its message, and 5,000 rules on one core
     Alarms(Options),
 }
@@ -61,7 +63,7 @@ pub struct Options {
     /// A twentieth of the items and one run: to try the benchmark, not to quote it
     #[arg(long)]
     quick: bool,
-    /// Runs of each server after a warm-up; the median counts [default: 5, storage: 1, logs: for a second]
+    /// Runs of each server after a warm-up; the median counts [default: 5, storage: 1, logs, traces: for a second]
     #[arg(long)]
     runs: Option<usize>,
     /// Only this signal; may be repeated [default: all]
@@ -133,7 +135,8 @@ async fn run(command: &Command) -> Result<()> {
         Command::Ingest(options) => ingest::run(options).await,
         Command::Storage(options) => storage::run(options).await,
         Command::Compaction(options) => compaction::run(options).await,
-        Command::Logs(options) => logs::run(options).await,
+        Command::Logs(options) => search::run(&search::logs::LOGS, options).await,
+        Command::Traces(options) => search::run(&search::traces::TRACES, options).await,
         Command::Metrics(options) => metrics::run(options).await,
         Command::Queries(options) => queries::run(options).await,
     }

@@ -15,7 +15,7 @@ use super::{BASE_TIME, LANES, SEED, Set};
 const PODS_PER_REQUEST: usize = 8;
 const RECORDS_PER_POD: usize = 125;
 /// Log records in each request.
-pub const LINES_PER_REQUEST: usize = PODS_PER_REQUEST * RECORDS_PER_POD;
+const LINES_PER_REQUEST: usize = PODS_PER_REQUEST * RECORDS_PER_POD;
 /// On average 4,000 records a second.
 const MAX_STEP_NS: u64 = 500_000;
 const ADDRESSES: u32 = 2_048;

@@ -9,10 +9,10 @@ mod spans;
 use bonghwa_testkit::Signal;
 use bytes::Bytes;
 
-pub use logs::{LINES_PER_REQUEST, logs, searchable_logs};
+pub use logs::{logs, searchable_logs};
 pub use metrics::{Dialects, metrics};
 pub use series::{DAYS, churning, histograms, month};
-pub use spans::spans;
+pub use spans::{searchable_spans, spans};
 
 /// Seed of all sets: runs on one machine and on another send the same bytes.
 pub const SEED: u64 = 7;

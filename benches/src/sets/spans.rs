@@ -2,7 +2,6 @@
 
 use bonghwa_testkit::generate::{any, attribute, text};
 use bonghwa_testkit::{Signal, seed};
-use bytes::Bytes;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status, span};
@@ -31,7 +30,7 @@ const ADDRESSES: u32 = 2_048;
 pub fn spans(requests: usize) -> Set {
     let mut rng = seed::rng(SEED, 2);
     let mut time = BASE_TIME;
-    let requests = (0..requests).map(|_| request(&mut rng, &mut time)).collect();
+    let requests = (0..requests).map(|_| request(&mut rng, &mut time).encode_to_vec().into()).collect();
     Set {
         signal: Signal::Traces,
         items_per_request: (TRACES_PER_REQUEST * SPANS_PER_TRACE) as u64,
@@ -40,8 +39,26 @@ pub fn spans(requests: usize) -> Set {
     }
 }
 
+/// Like [`spans`], but endless, and with things to find. One span in a hundred has an `order.id`, which is too rare to get
+/// a column. One early trace has a known id and a known user.
+pub fn searchable_spans() -> impl Iterator<Item = ExportTraceServiceRequest> {
+    let (mut rng, mut time) = (seed::rng(SEED, 2), BASE_TIME);
+    (0..).map(move |number| {
+        let mut request = request(&mut rng, &mut time);
+        let known = (number == 77).then(|| request.resource_spans[0].scope_spans[0].spans[0].trace_id.clone());
+        for (at, span) in request.resource_spans.iter_mut().flat_map(|pod| &mut pod.scope_spans[0].spans).enumerate() {
+            span.attributes.extend((at % 100 == 0).then(|| attribute("order.id", text(format!("o{number}x{at}")))));
+            if known.as_ref() == Some(&span.trace_id) {
+                span.trace_id = 0x4bf9_2f35_77b3_4da6_a3ce_929d_0e0e_4736_u128.to_be_bytes().into();
+                span.attributes[3] = attribute("user.id", text("u-123456"));
+            }
+        }
+        request
+    })
+}
+
 /// The spans of 125 traces, sorted by pod as a Collector's batch is.
-fn request(rng: &mut StdRng, time: &mut u64) -> Bytes {
+fn request(rng: &mut StdRng, time: &mut u64) -> ExportTraceServiceRequest {
     let mut by_pod: Vec<Vec<Span>> = (0..PODS).map(|_| Vec::new()).collect();
     for _ in 0..TRACES_PER_REQUEST {
         *time += rng.random_range(0..MAX_STEP_NS);
@@ -59,7 +76,7 @@ fn request(rng: &mut StdRng, time: &mut u64) -> Bytes {
             ..Default::default()
         })
         .collect();
-    ExportTraceServiceRequest { resource_spans }.encode_to_vec().into()
+    ExportTraceServiceRequest { resource_spans }
 }
 
 fn trace(rng: &mut StdRng, start: u64) -> [Span; SPANS_PER_TRACE] {

@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use crate::BlockError;
 use crate::index::FilterKind;
+use crate::index::traces::CHECKED_LINE;
 use crate::read::{Footer, parse_path};
 
 /// A report on a block's content and storage layout.
@@ -105,6 +106,7 @@ pub async fn inspect(store: &Arc<dyn ObjectStore>, path: &str) -> Result<Inspect
     let items: u64 = block.tenants.iter().map(|t| t.items).sum();
     let mut index_bytes =
         BTreeMap::from_iter(footer.directory.grams.iter().map(|grams| ("grams".to_owned(), grams.size())));
+    index_bytes.extend(block.trace_filter.map(|filter| ("trace_ids".into(), u64::from(filter.lines) * CHECKED_LINE)));
     for filter in footer.directory.row_groups.iter().flat_map(|r| &r.filters) {
         let kind = match filter.kind() {
             FilterKind::Tokens => "tokens",

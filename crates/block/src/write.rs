@@ -13,6 +13,7 @@ use crate::BlockError;
 use crate::describe::Describer;
 use crate::encode::FileEncoder;
 use crate::index::grams::GramBuilder;
+use crate::index::traces::TraceIndexBuilder;
 use crate::index::{DIRECTORY_KEY, Directory, IndexBuilder, Pointer, RowGroupIndex, VERSION, VERSION_KEY};
 use crate::layout::{Layout, Order};
 use crate::physical::PhysicalColumn;
@@ -126,6 +127,7 @@ pub(crate) struct BlockWriter {
     file: FileEncoder,
     index: IndexBuilder,
     grams: GramBuilder,
+    traces: TraceIndexBuilder,
     filters: Vec<RowGroupIndex>,
     /// The filters, written after the last row group. Until then, filter offsets are relative to this buffer.
     filter_bytes: Vec<u8>,
@@ -140,6 +142,7 @@ impl BlockWriter {
             file: FileEncoder::new(&layout, order, options).map_err(BlockError::write)?,
             index: IndexBuilder::new(options.page_rows(layout.signal)),
             grams: GramBuilder::default(),
+            traces: TraceIndexBuilder::default(),
             filters: Vec::new(),
             filter_bytes: Vec::new(),
             layout,
@@ -201,7 +204,12 @@ impl BlockWriter {
             PhysicalColumn::Plain(bodies) => bodies.as_string_opt().cloned(),
             PhysicalColumn::Dict { .. } => None,
         });
-        let (index, bytes) = self.index.row_group(&self.layout, &columns, self.filter_bytes.len() as u64);
+        let (mut index, bytes) = self.index.row_group(&self.layout, &columns, self.filter_bytes.len() as u64);
+        if let Some(at) = self.layout.index("trace_id").filter(|_| self.order == Order::Trace) {
+            let ids = columns[at].clone().into_array(self.layout.schema.field(at).data_type())?;
+            index.trace_bounds =
+                self.traces.row_group(ids.as_fixed_size_binary(), self.options.page_rows(Signal::Traces));
+        }
         self.filters.push(index);
         self.filter_bytes.extend_from_slice(&bytes);
         self.file.row_group(columns).map_err(BlockError::write)?;
@@ -213,7 +221,11 @@ impl BlockWriter {
     }
 
     /// Finishes the object. The footer gets the full description, and the returned one is for the catalog.
-    pub fn finish(mut self, block: v1::Block) -> Result<EncodedBlock, BlockError> {
+    pub fn finish(mut self, mut block: v1::Block) -> Result<EncodedBlock, BlockError> {
+        if let Some((filter, bytes)) = self.traces.finish(self.file.position()) {
+            block.trace_filter = Some(filter);
+            self.file.embed(&bytes).map_err(BlockError::write)?;
+        }
         let grams = self.grams.entry(self.file.position());
         std::mem::take(&mut self.grams)
             .parts()

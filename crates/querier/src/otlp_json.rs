@@ -9,9 +9,13 @@ use opentelemetry_proto::tonic::trace::v1::span::{Event, Link};
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status, TracesData};
 use serde_json::{Map, Value, json};
 
-/// Encodes a whole trace as `{"resourceSpans":[...]}`.
-pub(crate) fn traces(data: &TracesData) -> Value {
-    json!({ "resourceSpans": data.resource_spans.iter().map(resource_spans).collect::<Vec<_>>() })
+use crate::prometheus::answers::list;
+
+/// Appends a whole trace as `{"resourceSpans":[...]}`. Only one span at a time is a JSON tree, to save memory.
+pub(crate) fn traces(out: &mut String, data: &TracesData) {
+    *out += r#"{"resourceSpans":"#;
+    list(out, &data.resource_spans, resource_spans);
+    out.push('}');
 }
 
 /// A JSON object that omits fields with default values.
@@ -44,15 +48,24 @@ impl Object {
         if items.is_empty() { self } else { self.any(key, items.iter().map(write).collect()) }
     }
 
+    /// Appends this object, which must not be empty, with a list as its last field.
+    fn write_with<T>(self, out: &mut String, key: &str, items: &[T], write: fn(&mut String, &T)) {
+        *out += &self.end().to_string();
+        out.pop();
+        *out += &format!(r#","{key}":"#);
+        list(out, items, write);
+        out.push('}');
+    }
+
     fn end(self) -> Value {
         Value::Object(self.0)
     }
 }
 
-fn resource_spans(group: &ResourceSpans) -> Value {
+fn resource_spans(out: &mut String, group: &ResourceSpans) {
     let resource = group.resource.as_ref().map_or_else(|| json!({}), resource);
-    let scopes = group.scope_spans.iter().map(scope_spans).collect();
-    Object::default().any("resource", resource).any("scopeSpans", scopes).text("schemaUrl", &group.schema_url).end()
+    let head = Object::default().any("resource", resource).text("schemaUrl", &group.schema_url);
+    head.write_with(out, "scopeSpans", &group.scope_spans, scope_spans);
 }
 
 fn resource(resource: &Resource) -> Value {
@@ -62,12 +75,10 @@ fn resource(resource: &Resource) -> Value {
         .end()
 }
 
-fn scope_spans(group: &ScopeSpans) -> Value {
-    Object::default()
-        .any("scope", group.scope.as_ref().map_or_else(|| json!({}), scope))
-        .any("spans", group.spans.iter().map(span).collect())
-        .text("schemaUrl", &group.schema_url)
-        .end()
+fn scope_spans(out: &mut String, group: &ScopeSpans) {
+    let scope = group.scope.as_ref().map_or_else(|| json!({}), scope);
+    let head = Object::default().any("scope", scope).text("schemaUrl", &group.schema_url);
+    head.write_with(out, "spans", &group.spans, |out, one| *out += &span(one).to_string());
 }
 
 fn scope(scope: &InstrumentationScope) -> Value {
@@ -159,6 +170,12 @@ pub(crate) fn base64(bytes: &[u8]) -> String {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+
+    fn traces(data: &TracesData) -> Value {
+        let mut text = String::new();
+        super::traces(&mut text, data);
+        serde_json::from_str(&text).unwrap()
+    }
 
     fn attribute(key: &str, value: any_value::Value) -> KeyValue {
         KeyValue { key: key.to_owned(), value: Some(AnyValue { value: Some(value) }), ..Default::default() }

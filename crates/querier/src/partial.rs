@@ -8,6 +8,8 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 
 /// The header that lists the data missing from a partial answer, separated by commas. Complete answers omit it.
 pub(crate) const PARTIAL: HeaderName = HeaderName::from_static("x-bonghwa-partial");
+/// The value of that header if a trace was too large to be read whole.
+pub(crate) const CUT_TRACE: HeaderValue = HeaderValue::from_static("a trace with too many spans");
 
 /// The reasons why an answer may be incomplete.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -12,9 +12,12 @@ use prost::Message;
 use serde_json::json;
 
 use crate::error::ApiError;
-use crate::partial::Partial;
+use crate::partial::{self, Partial};
+use crate::prometheus::answers::written;
 use crate::{Querier, accept, otlp_json, request};
 
+pub(crate) const CUT: &str =
+    "the trace is too large, so only some spans are shown: raise query.memory_bytes to see more";
 const JSON: &str = "application/json";
 const PROTOBUF: &str = "application/protobuf";
 
@@ -26,13 +29,14 @@ pub(crate) async fn v1(
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
     let format = format(&headers)?;
-    let (trace, partial) = find(&querier, &headers, &id, query.as_deref()).await?;
-    let body = match format {
-        // `tempopb.Trace` has the resource spans in field 1, as `TracesData` does.
-        PROTOBUF => protobuf(trace.encode_to_vec()),
-        _ => json_body(otlp_json::traces(&trace).to_string()),
-    };
-    Ok((partial.header(), body).into_response())
+    let found = find(&querier, &headers, &id, query.as_deref()).await?;
+    found
+        .answer(move |trace, _| match format {
+            // `tempopb.Trace` has the resource spans in field 1, as `TracesData` does.
+            PROTOBUF => protobuf(trace.encode_to_vec()),
+            _ => json_body("", &trace, ""),
+        })
+        .await
 }
 
 /// Returns a trace, and whether it is complete.
@@ -43,20 +47,47 @@ pub(crate) async fn v2(
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
     let format = format(&headers)?;
-    let (trace, partial) = find(&querier, &headers, &id, query.as_deref()).await?;
-    let message = partial.message();
-    let body = match format {
-        PROTOBUF => {
-            let status = if partial.is_whole() { COMPLETE } else { PARTIAL };
-            protobuf(TraceByIdResponse { trace: Some(trace), status, message }.encode_to_vec())
+    let found = find(&querier, &headers, &id, query.as_deref()).await?;
+    found
+        .answer(move |trace, message| {
+            let (status, name) = if message.is_empty() { (COMPLETE, "COMPLETE") } else { (PARTIAL, "PARTIAL") };
+            match format {
+                PROTOBUF => protobuf(TraceByIdResponse { trace: Some(trace), status, message }.encode_to_vec()),
+                _ => {
+                    json_body(r#"{"trace":"#, &trace, &format!(r#","status":"{name}","message":{}}}"#, json!(message)))
+                }
+            }
+        })
+        .await
+}
+
+/// A trace, and the reasons why it may be incomplete.
+pub(crate) struct Found {
+    pub trace: TracesData,
+    pub partial: Partial,
+    pub is_cut: bool,
+}
+
+impl Found {
+    /// Makes the response. `write` gets the trace, and a message if it is incomplete.
+    async fn answer(
+        self,
+        write: impl FnOnce(TracesData, String) -> Response + Send + 'static,
+    ) -> Result<Response, ApiError> {
+        let (mut headers, mut message) = (self.partial.header(), self.partial.message());
+        if self.is_cut {
+            headers.append(partial::PARTIAL, partial::CUT_TRACE);
+            message = CUT.into();
         }
-        _ => {
-            let status = if partial.is_whole() { "COMPLETE" } else { "PARTIAL" };
-            let body = json!({ "trace": otlp_json::traces(&trace), "status": status, "message": message });
-            json_body(body.to_string())
-        }
-    };
-    Ok((partial.header(), body).into_response())
+        let size = self
+            .trace
+            .resource_spans
+            .iter()
+            .flat_map(|group| &group.scope_spans)
+            .map(|scope| 32 * scope.spans.len())
+            .sum();
+        Ok((headers, written(size, move || write(self.trace, message)).await?).into_response())
+    }
 }
 
 /// `tempopb.TraceByIDResponse`, without its metrics.
@@ -85,17 +116,19 @@ fn protobuf(body: Vec<u8>) -> Response {
     ([(header::CONTENT_TYPE, PROTOBUF)], body).into_response()
 }
 
-fn json_body(body: String) -> Response {
-    ([(header::CONTENT_TYPE, JSON)], body).into_response()
+fn json_body(before: &str, trace: &TracesData, after: &str) -> Response {
+    let mut body = before.to_owned();
+    otlp_json::traces(&mut body, trace);
+    ([(header::CONTENT_TYPE, JSON)], body + after).into_response()
 }
 
-/// Finds a trace, and the reasons why it may be incomplete.
+/// Finds a trace by the text of its id.
 pub(crate) async fn find(
     querier: &Querier,
     headers: &HeaderMap,
     id: &str,
     query: Option<&str>,
-) -> Result<(TracesData, Partial), ApiError> {
+) -> Result<Found, ApiError> {
     let tenants = request::tenants(headers)?;
     let trace_id = trace_id(id)?;
     let time = time_range(query.unwrap_or_default())?;
@@ -103,7 +136,7 @@ pub(crate) async fn find(
     let answer = querier.engine.trace(&tenants, trace_id, time).await?;
     let partial = Partial { missing: answer.missing, stale: stale.max(querier.stale()) };
     match answer.trace {
-        Some(trace) => Ok((trace, partial)),
+        Some(trace) => Ok(Found { trace, partial, is_cut: answer.is_cut }),
         None if partial.is_whole() => {
             Err(ApiError::new(StatusCode::NOT_FOUND, "not_found", format!("there is no trace with the id {id}")))
         }

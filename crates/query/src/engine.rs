@@ -124,6 +124,8 @@ pub struct SqlAnswer {
 pub struct TraceAnswer {
     /// The spans, or `None` if there are none. Never `None` if partitions are missing.
     pub trace: Option<TracesData>,
+    /// Whether spans were left out, because the trace is too large.
+    pub is_cut: bool,
     /// See [`SqlAnswer::missing`].
     pub missing: Vec<String>,
 }
@@ -249,7 +251,7 @@ impl Engine {
             });
             let lifetime = Lifetime::new(self.limits.timeout, &self.limits.pool);
             let rows = self.limits.clone().run(tenants.first(), plan).await?;
-            let trace = trace::collect(rows, trace_id, self.limits.memory_bytes, &lifetime).await?;
+            let (trace, is_cut) = trace::collect(rows, trace_id, self.limits.memory_bytes, &lifetime).await?;
             let missing = missing.take();
             if trace.is_none() && !missing.is_empty() {
                 let missing = missing.join(", ");
@@ -257,7 +259,7 @@ impl Engine {
                     "no span of the trace was found, but the leaders of {missing} cannot be reached: try again"
                 )));
             }
-            Ok(TraceAnswer { trace, missing })
+            Ok(TraceAnswer { trace, is_cut, missing })
         })
     }
 

@@ -52,27 +52,28 @@ fn hex(id: &[u8]) -> String {
     id.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Builds the trace from the scanned rows, unless the query is canceled. Returns `None` if there are no spans.
+/// Builds the trace from the scanned rows, unless the query is canceled. The trace is `None` if there are no spans.
+/// Also returns whether the trace was cut to fit into memory.
 pub(crate) async fn collect(
     mut rows: SendableRecordBatchStream,
     trace_id: [u8; 16],
     memory_bytes: usize,
     lifetime: &Lifetime,
-) -> Result<Option<TracesData>, QueryError> {
+) -> Result<(Option<TracesData>, bool), QueryError> {
     let mut trace = Trace { id: hex(&trace_id), ..Default::default() };
     let mut bytes = 0;
     while let Some(batch) = rows.try_next().await.map_err(|error| QueryError::of_stream(&error))? {
+        if bytes > memory_bytes {
+            return Ok((trace.finish(), true));
+        }
         let more = trace.add(&batch)?;
         bytes += more;
         lifetime.memory.hold(more as u64)?;
-        if bytes > memory_bytes {
-            return Err(QueryError::Memory { limit: memory_bytes, what: format!("trace {}", trace.id) });
-        }
         lifetime.check()?;
         // All batches may be ready at once, so yield to other tasks between them.
         tokio::task::yield_now().await;
     }
-    Ok(trace.finish())
+    Ok((trace.finish(), false))
 }
 
 #[derive(Default)]
@@ -217,7 +218,8 @@ impl<'a> Columns<'a> {
             dropped_events_count: count("dropped_events_count")?,
             links: objects(link_text).iter().map(link).collect(),
             dropped_links_count: count("dropped_links_count")?,
-            status: (status != Status::default()).then_some(status),
+            // Grafana fails on a span without a status.
+            status: Some(status),
         };
         Ok((span, 400 + 3 * (attribute_text.len() + event_text.len() + link_text.len())))
     }

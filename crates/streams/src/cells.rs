@@ -71,7 +71,8 @@ impl<'a> Cells<'a> {
 }
 
 /// Groups of rows that have equal values in the chosen columns.
-pub(crate) struct Classes {
+pub struct Classes {
+    /// The group of each row.
     pub of_row: Vec<u32>,
     /// The index of the first row of each group.
     pub first_rows: Vec<usize>,
@@ -79,7 +80,7 @@ pub(crate) struct Classes {
 
 impl Classes {
     /// Groups rows by these columns.
-    pub fn new<'a>(rows: usize, columns: impl Iterator<Item = Cells<'a>>) -> Self {
+    pub(crate) fn new<'a>(rows: usize, columns: impl Iterator<Item = Cells<'a>>) -> Self {
         let mut classes = Classes { of_row: vec![0; rows], first_rows: vec![0; rows.min(1)] };
         for cells in columns {
             match cells {
@@ -143,7 +144,8 @@ impl Classes {
         }
     }
 
-    fn split_by<K: Hash + Eq>(&mut self, key: impl Fn(usize) -> K) {
+    /// Splits the groups of rows further, by a key of each row.
+    pub fn split_by<K: Hash + Eq>(&mut self, key: impl Fn(usize) -> K) {
         let mut known = HashMap::default();
         self.first_rows.clear();
         for (row, class) in self.of_row.iter_mut().enumerate() {

@@ -135,6 +135,11 @@ impl Keys {
             ([Column::Base("trace_id")], Some(id)) => {
                 predicate.trace_ids = Some(u128::from_str_radix(id, 16).map(u128::to_be_bytes).into_iter().collect());
             }
+            ([Column::Base("trace_id")], None) if matcher.op == MatchOp::Regex && !matcher.value.contains('+') => {
+                // Grafana shortens 64-bit ids, so its link to logs lists both spellings.
+                let ids = matcher.value.split('|').map(|id| u128::from_str_radix(id, 16).map(u128::to_be_bytes));
+                predicate.trace_ids = ids.collect::<Result<_, _>>().ok().or(predicate.trace_ids.take());
+            }
             ([column @ (Column::Attribute { .. } | Column::Base("severity_text" | "event_name"))], Some(text)) => {
                 let (column, value) = match is_only(column, Kind::Int).zip(text.parse().ok()) {
                     Some((key, number)) => (key.column(ValueType::Int64), Scalar::Int64(number)),

@@ -13,6 +13,7 @@ mod table;
 
 use bonghwa_block::Column;
 
+pub use cells::Classes;
 pub use delete::delete_query;
 pub use keys::Keys;
 pub use search::{Outcomes, Search};

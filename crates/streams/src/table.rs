@@ -1,15 +1,15 @@
-//! Holds the log records that a query is filtering, with the columns that were loaded so far.
+//! Holds the log records or spans that a query is filtering, with the columns that were loaded so far.
 
 use arrow_array::cast::AsArray;
 use arrow_array::types::TimestampNanosecondType;
 use arrow_array::{ArrayRef, BooleanArray};
 use arrow_select::filter::FilterBuilder;
-use bonghwa_block::{BlockError, Column};
+use bonghwa_block::{BlockError, Column, RowRange};
 
 use crate::TIME;
 use crate::cells::{Cells, Classes};
 
-/// Log records in columns. Each filter of a query removes rows from the table.
+/// Log records or spans in columns. Each filter of a query removes rows from the table.
 #[derive(Default)]
 pub struct Table {
     /// The number of each remaining row in its row group or tail.
@@ -22,6 +22,15 @@ impl Table {
     /// Returns the number of remaining rows.
     pub fn rows(&self) -> usize {
         self.numbers.len()
+    }
+
+    /// Returns the remaining rows as ranges of their row group. The table must not be empty.
+    pub fn ranges(&self, row_group: usize) -> Vec<RowRange> {
+        let range = |run: &[u32]| RowRange { row_group, rows: run[0] as usize..run[run.len() - 1] as usize + 1 };
+        match range(&self.numbers) {
+            all if all.rows.len() == self.rows() => vec![all],
+            _ => self.numbers.chunk_by(|a, b| a + 1 == *b).map(range).collect(),
+        }
     }
 
     /// Returns a column, if it is loaded.
@@ -69,7 +78,8 @@ impl Table {
         self.get(column).map_or(Cells::Empty, |array| Cells::new(array))
     }
 
-    pub(crate) fn classes(&self, columns: &[Column]) -> Classes {
+    /// Groups the rows that have equal values in these columns.
+    pub fn classes(&self, columns: &[Column]) -> Classes {
         Classes::new(self.rows(), columns.iter().map(|column| self.cells(column)))
     }
 }

@@ -39,14 +39,20 @@ impl Expr {
         matches!(self, Expr::Constant(Value::Bool(true)))
     }
 
-    /// Returns the comparisons of a field with a literal that hold for every span that passes this filter.
-    pub fn comparisons(&self) -> Vec<(usize, BinaryOp, &Value<'static>)> {
-        let Expr::Binary(left, op, right) = self else { return Vec::new() };
-        match (&**left, &**right) {
-            _ if *op == BinaryOp::And => [left.comparisons(), right.comparisons()].concat(),
-            (Expr::Field(field), Expr::Constant(value)) if op.is_comparison() => vec![(*field, *op, value)],
-            _ => Vec::new(),
+    /// Splits a filter at each `&&`. A span passes the filter if it passes all the parts.
+    pub fn conditions(&self) -> Vec<&Expr> {
+        match self {
+            Expr::Binary(left, BinaryOp::And, right) => [left.conditions(), right.conditions()].concat(),
+            _ if self.is_true() => Vec::new(),
+            _ => vec![self],
         }
+    }
+
+    /// Returns the field, the operator and the literal, if this expression compares a field with a literal.
+    pub fn comparison(&self) -> Option<(usize, BinaryOp, &Value<'static>)> {
+        let Expr::Binary(left, op, right) = self else { return None };
+        let (Expr::Field(field), Expr::Constant(value)) = (&**left, &**right) else { return None };
+        op.is_comparison().then_some((*field, *op, value))
     }
 
     /// Returns whether the expression reads a field that passes a test.
@@ -59,7 +65,8 @@ impl Expr {
         }
     }
 
-    pub(crate) fn evaluate<'a>(&'a self, span: Values<'_, 'a>) -> Value<'a> {
+    /// Returns the value of the expression for one span.
+    pub fn evaluate<'a>(&'a self, span: Values<'_, 'a>) -> Value<'a> {
         Value::Bool(match self {
             Expr::Constant(value) => return value.borrowed(),
             Expr::Field(field) => return span(*field),

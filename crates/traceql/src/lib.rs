@@ -5,17 +5,20 @@
 //! [`Collector`] turns the selected spans into series.
 
 mod collector;
+mod compare;
 mod expr;
 mod field;
 mod metrics;
+mod series;
 mod spansets;
 mod syntax;
 mod trace;
 mod value;
 
-pub use collector::{Collector, Exemplar, typed_labels};
+pub use collector::{Collector, Measure};
 pub use expr::{Expr, Values};
 pub use field::{Field, INTRINSICS, Intrinsic, Scope};
+pub use series::{Exemplar, typed_labels};
 pub use spansets::Spanset;
 pub use syntax::Query;
 pub use trace::{Span, Trace};

@@ -67,6 +67,11 @@ impl Query {
         self.pipeline.candidates(&self.fields)
     }
 
+    /// Returns more filters on single spans. Every matching trace has a span for each, besides its candidate span.
+    pub fn companions(&self) -> Vec<Expr> {
+        self.pipeline.companions(&self.fields)
+    }
+
     /// Returns whether the query must see whole traces. If not, it selects exactly the [`Query::candidates`].
     pub fn needs_traces(&self) -> bool {
         self.fields.iter().any(Field::needs_trace) || !self.pipeline.is_filter()
@@ -101,6 +106,18 @@ impl Stage {
                     .fold(Expr::TRUE, |all, stage| all.join(BinaryOp::And, stage.candidates(fields)))
             }
             Stage::By(..) | Stage::Coalesce | Stage::Having(..) => Expr::TRUE,
+        }
+    }
+
+    fn companions(&self, fields: &[Field]) -> Vec<Expr> {
+        match self {
+            Stage::Combine(left, Operator::And | Operator::Related(_) | Operator::Union(_), right) => {
+                let own =
+                    Some(left.candidates(fields)).filter(|own| !own.is_true() && !right.candidates(fields).is_true());
+                own.into_iter().chain(left.companions(fields)).chain(right.companions(fields)).collect()
+            }
+            Stage::Pipeline(stages) => stages.iter().flat_map(|stage| stage.companions(fields)).collect(),
+            _ => Vec::new(),
         }
     }
 

@@ -1,5 +1,7 @@
 //! The spans of one trace, arranged as a tree.
 
+use std::sync::Arc;
+
 use foldhash::HashMap;
 
 use crate::{Field, Intrinsic, Value};
@@ -15,8 +17,8 @@ pub struct Span {
     pub start: i64,
     /// The duration in nanoseconds.
     pub duration: i64,
-    pub name: String,
-    pub service: String,
+    pub name: Arc<str>,
+    pub service: Arc<str>,
     pub is_error: bool,
     /// One value for each of [`crate::Query::fields`]. A field that needs the whole trace is nil here.
     pub values: Vec<Value<'static>>,

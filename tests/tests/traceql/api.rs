@@ -54,6 +54,7 @@ async fn tempo_answers() -> Result<()> {
         ("v2/search/tag/resource.service.name/values?limit=1", "tagValues", one("string", "bank")),
         ("v2/search/tag/span.items/values?q={span.items=}", "tagValues", one("int", "3")),
         ("v2/search/tag/status/values?q={name=`pay`}", "tagValues", one("keyword", "error")),
+        ("v2/search/tag/name/values?q={status=error && name= }", "tagValues", one("string", "pay")),
         ("v2/search/tag/rootName/values?q={name=`pay`}", "tagValues", one("string", "order")),
     ];
     let searches = [
@@ -70,6 +71,76 @@ async fn tempo_answers() -> Result<()> {
         }
         for (parameters, expected) in searches {
             assert_eq!(found(&server, parameters).await?.concat(), expected, "{state}: {parameters}");
+        }
+    }
+    Ok(())
+}
+
+/// Writes attributes as `key=value`, separated by spaces.
+fn pairs(attributes: &Value) -> String {
+    let value = |any: &Value| {
+        any.as_object().into_iter().flatten().map(|(_, value)| value.to_string().replace('"', "")).collect::<String>()
+    };
+    Vec::from_iter(items(attributes).map(|pair| format!("{}={}", text(&pair["key"]), value(&pair["value"])))).join(" ")
+}
+
+#[tokio::test]
+async fn traces_drilldown_answers() -> Result<()> {
+    let (server, base) = shop().await?;
+    let failed = r#"41 - 30 100 refund :status="error""#;
+    load(&server, "bank", &[failed, r#"event 5 exception exception.type="Declined" exception.message="no""#], base)
+        .await?;
+    // The range does not start at a multiple of the step.
+    let ask =
+        async |target: String| get(&server, &format!("/api/{target};start={};end={}", base + 7, base + 107)).await;
+    let metrics: [(&str, &[&str]); 5] = [
+        (
+            "} | rate() by(resource.service.name)",
+            &["resource.service.name=bank 0.02", "resource.service.name=shop 0.02"],
+        ),
+        ("&& status=error} | rate()", &[" 0.01"]),
+        (
+            "&& resource.env != nil} | quantile_over_time(duration, 0.9) by(name)",
+            &["name=order p=0.9 1.0", "name=ping p=0.9 0.005"],
+        ),
+        ("} | histogram_over_time(duration)", &["__bucket=1.073741824 1.0", "__bucket=2.147483648 1.0"]),
+        (
+            "} | compare({status=error})",
+            &[
+                "__meta_type=selection name=refund 1.0",
+                "__meta_type=baseline resource.env=prod 2.0",
+                "__meta_type=baseline_total name=nil 3.0",
+            ],
+        ),
+    ];
+    let searches: [(&str, &[&str]); 2] = [
+        (
+            "({nestedSetParent<0 && true} &>> {status=error}) | select(nestedSetParent, nestedSetLeft, nestedSetRight)",
+            &[
+                "status=unset nestedSetParent=-1 nestedSetLeft=1 nestedSetRight=8",
+                "span:parentID=0000000000000011 status=error nestedSetParent=1 nestedSetLeft=6 nestedSetRight=7",
+            ],
+        ),
+        (
+            "{nestedSetParent<0 && status=error} | select(event.exception.type, event.exception.message)",
+            &["status=error exception.type=Declined exception.message=no"],
+        ),
+    ];
+    for state in STATES {
+        move_to(&server, state).await?;
+        for (rest, expected) in metrics {
+            let answer =
+                ask(format!("metrics/query_range?step=100s;q={{nestedSetParent<0 && true {rest} with(sample=true)"))
+                    .await?;
+            let series = Vec::from_iter(
+                items(&answer["series"]).map(|one| format!("{} {}", pairs(&one["labels"]), one["samples"][0]["value"])),
+            );
+            assert!(expected.iter().all(|one| series.iter().any(|own| own == one)), "{state}: {rest}: {series:?}");
+        }
+        for (query, expected) in searches {
+            let answer = ask(format!("search?limit=200;spss=20;q={query} with(most_recent=true)")).await?;
+            let spans = items(&answer["traces"]).flat_map(|trace| items(&trace["spanSets"][0]["spans"]));
+            assert_eq!(Vec::from_iter(spans.map(|span| pairs(&span["attributes"]))), expected, "{state}: {query}");
         }
     }
     Ok(())

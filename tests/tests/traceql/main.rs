@@ -2,6 +2,7 @@
 //! blocks.
 
 mod api;
+mod bad_input;
 mod corpus;
 mod large;
 mod notation;

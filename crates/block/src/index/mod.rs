@@ -8,6 +8,7 @@ mod build;
 mod filter;
 pub(crate) mod grams;
 mod tokens;
+pub(crate) mod traces;
 
 use bonghwa_model::Signal;
 use bonghwa_protocol::v1;
@@ -66,6 +67,9 @@ impl FilterEntry {
 pub(crate) struct RowGroupIndex {
     #[prost(message, repeated, tag = "1")]
     pub filters: Vec<FilterEntry>,
+    /// The first trace id of each granule, and then the last id. Empty unless the rows are sorted by trace id.
+    #[prost(bytes = "vec", tag = "2")]
+    pub trace_bounds: Vec<u8>,
 }
 
 /// The root of a block's own index.

@@ -128,6 +128,15 @@ impl Mapping {
         &self.schema
     }
 
+    /// Makes [`Self::columns`] return ids as stored, instead of as hex text.
+    pub fn keep_ids_binary(&mut self) {
+        for output in &mut self.outputs {
+            if let Output::Hex(index) = *output {
+                *output = Output::Copy(index);
+            }
+        }
+    }
+
     /// Returns the physical columns that become logical columns unchanged, and are used for nothing else.
     pub fn only_copied(&self) -> BTreeSet<usize> {
         let mut converted = BTreeSet::new();

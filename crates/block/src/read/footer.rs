@@ -29,6 +29,8 @@ pub(crate) struct Footer {
     pub directory: Directory,
     pub block: v1::Block,
     pub checksums: Option<Arc<Checksums>>,
+    /// Whether Parquet's page index was loaded.
+    pub has_pages: bool,
     /// The index of each field's first Parquet column chunk.
     leaves: Vec<usize>,
     /// The footer's approximate memory use in bytes.
@@ -43,11 +45,16 @@ const MAX_TAIL: u64 = 1024 * 1024;
 impl Footer {
     /// Reads the footer of an object of `size` bytes.
     pub async fn load(store: Arc<dyn ObjectStore>, path: &Path, size: u64) -> Result<Footer, BlockError> {
-        Self::load_through(&ObjectReader::new(store, path.clone()), size, None).await
+        Self::load_through(&ObjectReader::new(store, path.clone()), size, None, true).await
     }
 
     /// Like `load`, but through a cache. The end of the object is cached only if the footer is valid.
-    async fn load_through(object: &ObjectReader, size: u64, cache: Option<&RangeCache>) -> Result<Footer, BlockError> {
+    async fn load_through(
+        object: &ObjectReader,
+        size: u64,
+        cache: Option<&RangeCache>,
+        with_pages: bool,
+    ) -> Result<Footer, BlockError> {
         let path = &object.path;
         if size < 12 {
             return Err(BlockError::damaged(path, format!("{size} bytes are too few for a Parquet file")));
@@ -57,13 +64,13 @@ impl Footer {
         let end = size - (size / share).clamp(MIN_TAIL, MAX_TAIL).min(size)..size;
         if let Some(cache) = cache
             && let Some(tail) = cache.get(path, &end).await
-            && let Ok(footer) = Self::read(object.clone(), size, tail).await
+            && let Ok(footer) = Self::read(object.clone(), size, tail, with_pages).await
         {
             return Ok(footer);
         }
         let from_store = || async {
             let tail = object.read(end.clone()).await?;
-            let footer = Self::read(object.clone(), size, tail.clone()).await?;
+            let footer = Self::read(object.clone(), size, tail.clone(), with_pages).await?;
             if footer.checksums.is_none() && object.read(end.clone()).await? != tail {
                 return Err(object.differs());
             }
@@ -76,11 +83,11 @@ impl Footer {
     }
 
     /// Reads the footer of an object that ends with `tail`.
-    async fn read(mut object: ObjectReader, size: u64, tail: Bytes) -> Result<Footer, BlockError> {
+    async fn read(mut object: ObjectReader, size: u64, tail: Bytes, with_pages: bool) -> Result<Footer, BlockError> {
         let path = &object.path.clone();
         read_checksums(&mut object, size, tail).await?;
         let metadata = ParquetMetaDataReader::new()
-            .with_page_index_policy(PageIndexPolicy::Optional)
+            .with_page_index_policy(if with_pages { PageIndexPolicy::Optional } else { PageIndexPolicy::Skip })
             .load_and_finish(&mut object, size);
         let metadata = AssertUnwindSafe(metadata).catch_unwind().await.map_err(|p| panicked(path, &*p))?;
         let metadata = metadata.map_err(|e| BlockError::parquet(path, e))?;
@@ -93,7 +100,7 @@ impl Footer {
         }
         let mut footer = Footer::new(metadata, directory, path, size)?;
         footer.size += object.checksums.as_deref().map_or(0, Checksums::heap_bytes);
-        footer.checksums = object.checksums;
+        (footer.checksums, footer.has_pages) = (object.checksums, with_pages);
         footer.check_columns(path)?;
         Ok(footer)
     }
@@ -124,7 +131,7 @@ impl Footer {
                 leaves.push(leaf);
             }
         }
-        Ok(Footer { arrow, layout, directory, block, checksums: None, leaves, size: memory })
+        Ok(Footer { arrow, layout, directory, block, checksums: None, has_pages: false, leaves, size: memory })
     }
 
     /// Returns the index of a field's column chunk, or `None` if the block does not store the field.
@@ -276,8 +283,9 @@ impl FooterCache {
         store: &Arc<dyn ObjectStore>,
         path: &str,
         size: u64,
+        with_pages: bool,
     ) -> Result<Arc<Footer>, BlockError> {
-        if let Some(footer) = self.state.lock().touch(path) {
+        if let Some(footer) = self.state.lock().touch(path).filter(|footer| footer.has_pages || !with_pages) {
             return Ok(footer);
         }
         let location = parse_path(path)?;
@@ -286,7 +294,8 @@ impl FooterCache {
             known => known,
         };
         let footer = Arc::new(
-            Footer::load_through(&ObjectReader::new(store.clone(), location), size, self.ranges.as_ref()).await?,
+            Footer::load_through(&ObjectReader::new(store.clone(), location), size, self.ranges.as_ref(), with_pages)
+                .await?,
         );
         self.state.lock().insert(path, &footer, self.capacity);
         Ok(footer)
@@ -305,11 +314,12 @@ impl CacheState {
     }
 
     fn insert(&mut self, path: &str, footer: &Arc<Footer>, capacity: usize) {
-        if footer.size > capacity || self.touch(path).is_some() {
+        if footer.size > capacity || self.touch(path).is_some_and(|known| known.has_pages) {
             return;
         }
         self.bytes += footer.size;
-        self.entries.insert(path.to_owned(), (Arc::clone(footer), self.clock));
+        let replaced = self.entries.insert(path.to_owned(), (Arc::clone(footer), self.clock));
+        self.bytes -= replaced.map_or(0, |(old, _)| old.size);
         self.order.insert(self.clock, path.to_owned());
         while self.bytes > capacity {
             let Some((_, oldest)) = self.order.pop_first() else { break };

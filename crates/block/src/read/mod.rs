@@ -1,8 +1,8 @@
 //! Reading blocks: footers and ranges and their caches, pruning, scanning.
 
 mod cache;
+mod columns;
 mod footer;
-mod logs;
 mod metrics;
 mod numbers;
 mod object;
@@ -11,6 +11,7 @@ mod predicate;
 mod predicate_message;
 mod prune;
 mod scan;
+mod traces;
 mod verify;
 
 pub use cache::{CacheOptions, RangeCache};
@@ -19,6 +20,7 @@ pub use numbers::{NumberRow, Numbers, to_millis};
 pub use plan::{PruneStats, PrunedRows, RowRange, ScanPlan, ScanRequest};
 pub use predicate::{Comparison, Op, Predicate, Scalar};
 pub use scan::BlockReader;
+pub use traces::possible_traces;
 
 pub(crate) use footer::{Footer, parse_path};
 pub use verify::{Verified, verify};

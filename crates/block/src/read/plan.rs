@@ -13,7 +13,7 @@ use super::prune::{Meet, Resolved, Test, keep_granules, leaf, meet};
 use super::scan::BlockReader;
 use crate::BlockError;
 use crate::column::{Column, time_column};
-use crate::index::{FilterKind, LINE, candidates, hash_token, hash_trace_id, is_indexed, line_of, tokens};
+use crate::index::{FilterKind, LINE, candidates, hash_token, hash_trace_id, is_indexed, line_of, tokens, traces};
 use crate::layout::Owner;
 use crate::logical::Mapping;
 
@@ -225,9 +225,8 @@ impl BlockReader {
             tests.extend(resolved.test(comparison));
         }
         stats.row_groups_by_statistics = self.drop_granules(&mut row_groups, &tests);
-        if let Some(ids) = predicate.trace_ids.as_ref().filter(|ids| ids.len() <= Predicate::MANY_TRACE_IDS) {
-            let hashes: Vec<Vec<u64>> = ids.iter().map(|id| vec![hash_trace_id(id)]).collect();
-            stats.row_groups_by_trace_id = self.filter(&mut row_groups, FilterKind::TraceIds, &hashes).await?;
+        if let Some(ids) = &predicate.trace_ids {
+            stats.row_groups_by_trace_id = self.filter_by_traces(&mut row_groups, ids.clone()).await?;
         }
         stats.row_groups_by_tokens = self.filter_by_needles(&mut row_groups, &predicate.needles).await?;
         wanted.sort_unstable();
@@ -315,6 +314,26 @@ impl BlockReader {
             });
         }
         before - row_groups.len()
+    }
+
+    /// Keeps only granules that may hold one of the trace ids. Returns the number of dropped row groups.
+    async fn filter_by_traces(
+        &self,
+        row_groups: &mut Vec<PlannedRowGroup>,
+        mut ids: Vec<[u8; 16]>,
+    ) -> Result<usize, BlockError> {
+        let before = row_groups.len();
+        ids.sort_unstable();
+        row_groups.retain_mut(|row_group| {
+            let bounds = &self.footer.directory.row_groups[row_group.index].trace_bounds;
+            traces::keep_granules(bounds, &ids, &mut row_group.granules);
+            row_group.any()
+        });
+        if ids.len() <= Predicate::MANY_TRACE_IDS {
+            let hashes = Vec::from_iter(ids.iter().map(|id| vec![hash_trace_id(id)]));
+            self.filter(row_groups, FilterKind::TraceIds, &hashes).await?;
+        }
+        Ok(before - row_groups.len())
     }
 
     /// Keeps only granules that may hold all hashes of at least one list. Returns the number of dropped row groups.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, BooleanArray, RecordBatch};
 use arrow_schema::DataType;
-use bonghwa_model::prometheus_names;
+use bonghwa_model::{TenantId, prometheus_names};
 use bonghwa_protocol::v1;
 use bytes::Bytes;
 use futures::stream::BoxStream;
@@ -22,7 +22,7 @@ use parquet::arrow::async_reader::ParquetRecordBatchStreamBuilder;
 use super::footer::{panicked, parse_path};
 use super::object::ObjectReader;
 use super::plan::{IdTest, PlannedRowGroup, ScanPlan};
-use super::{Footer, FooterCache};
+use super::{Footer, FooterCache, Predicate, PrunedRows};
 use crate::BlockError;
 use crate::logical::Arrays;
 
@@ -46,8 +46,37 @@ impl BlockReader {
         block: Arc<v1::Block>,
         footers: &FooterCache,
     ) -> Result<Self, BlockError> {
+        Self::open_with(store, &block, footers, true).await
+    }
+
+    /// Opens a block and prunes its rows. A search for text rules out most blocks. So it loads a block's page index, which
+    /// is the largest part of the footer, only if rows remain.
+    pub async fn open_pruned(
+        store: &Arc<dyn ObjectStore>,
+        block: &v1::Block,
+        footers: &FooterCache,
+        tenant: &TenantId,
+        predicate: &Predicate,
+    ) -> Result<(Self, PrunedRows), BlockError> {
+        let mut with_pages = predicate.needles.is_empty();
+        loop {
+            let reader = Self::open_with(store.clone(), block, footers, with_pages).await?;
+            let pruned = reader.prune(tenant, predicate).await?;
+            if reader.footer.has_pages || pruned.stats.rows_selected == 0 {
+                return Ok((reader, pruned));
+            }
+            with_pages = true;
+        }
+    }
+
+    async fn open_with(
+        store: Arc<dyn ObjectStore>,
+        block: &v1::Block,
+        footers: &FooterCache,
+        with_pages: bool,
+    ) -> Result<Self, BlockError> {
         let path = parse_path(&block.path)?;
-        let footer = footers.get(&store, &block.path, block.bytes).await?;
+        let footer = footers.get(&store, &block.path, block.bytes, with_pages).await?;
         let mut object = ObjectReader::new(store, path.clone());
         (object.cache, object.checksums) = (footers.ranges.clone(), footer.checksums.clone());
         object.reads_twice = footer.checksums.is_none();

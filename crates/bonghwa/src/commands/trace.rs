@@ -56,7 +56,16 @@ fn spans(group: &Value) -> impl Iterator<Item = Span> {
             ["spanId", "parentSpanId"].map(|key| u64::from_str_radix(&text(&span[key]), 16).unwrap_or(0));
         let [start, end] = ["startTimeUnixNano", "endTimeUnixNano"].map(|key| integer(&span[key]));
         let (name, service, is_error) = (text(&span["name"]), service.clone(), span["status"]["code"] == 2);
-        Span { id, parent_id, start, duration: end.saturating_sub(start), name, service, is_error, values: Vec::new() }
+        Span {
+            id,
+            parent_id,
+            start,
+            duration: end.saturating_sub(start),
+            name: name.into(),
+            service: service.into(),
+            is_error,
+            values: Vec::new(),
+        }
     })
 }
 

@@ -71,9 +71,9 @@ async fn operations(Path(service): Path<String>, call: Call) -> Result {
 }
 
 async fn trace(Path(id): Path<String>, mut call: Call) -> Result {
-    let found;
-    (found, call.partial) = traces::find(&call.querier, &call.params.headers, &id, None).await?;
-    answer(&call, &[written(usize::MAX, move || model::trace(&found)).await?])
+    let found = traces::find(&call.querier, &call.params.headers, &id, None).await?;
+    call.partial = found.partial;
+    answer(&call, &[written(usize::MAX, move || model::trace(&found.trace, found.is_cut)).await?])
 }
 
 async fn search(mut call: Call) -> Result {
@@ -83,11 +83,11 @@ async fn search(mut call: Call) -> Result {
         (call.querier.engine.search_traces(&call.tenants, search).await?, Vec::new(), 0);
     for found in call.noted(Scanned::default(), found).traces {
         let time = (found.start, found.start.saturating_add(found.duration));
-        let Some(whole) = call.querier.engine.trace(&call.tenants, found.id.to_be_bytes(), Some(time)).await?.trace
-        else {
+        let whole = call.querier.engine.trace(&call.tenants, found.id.to_be_bytes(), Some(time)).await?;
+        let Some(trace) = whole.trace else {
             continue;
         };
-        let text = written(usize::MAX, move || model::trace(&whole)).await?;
+        let text = written(usize::MAX, move || model::trace(&trace, whole.is_cut)).await?;
         bytes += text.len();
         if bytes > MAX_BYTES {
             return Err(wrong("limit", "the traces have more than 64 MiB: ask for fewer"));

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::otlp_json::base64;
 
-pub(super) fn trace(data: &TracesData) -> String {
+pub(super) fn trace(data: &TracesData, is_cut: bool) -> String {
     let (mut id, mut spans, mut processes) = (&[][..], Vec::new(), serde_json::Map::new());
     for (number, group) in (1..).zip(&data.resource_spans) {
         let (process, attributes) = (format!("p{number}"), group.resource.iter().flat_map(|r| &r.attributes));
@@ -22,7 +22,10 @@ pub(super) fn trace(data: &TracesData) -> String {
         processes.insert(process, json!({ "serviceName": service, "tags": tags }));
     }
     let (id, spans, processes) = (hex::encode(id), spans.join(","), Value::Object(processes));
-    format!(r#"{{"traceID":"{id}","spans":[{spans}],"processes":{processes},"warnings":null}}"#)
+    format!(
+        r#"{{"traceID":"{id}","spans":[{spans}],"processes":{processes},"warnings":{}}}"#,
+        json!(is_cut.then_some([crate::traces::CUT]))
+    )
 }
 
 fn span(span: &Span, scope: &ScopeSpans, process: &str) -> Value {

@@ -1,5 +1,7 @@
 //! The endpoints that evaluate TraceQL's metrics queries.
 
+use std::ops::RangeInclusive;
+
 use bonghwa_query::{Scanned, SpanNotes};
 use bonghwa_timeseries::{Labels, Params, SeriesPoints, Value};
 use bonghwa_traceql::{Exemplar, Query, typed_labels};
@@ -14,6 +16,10 @@ const DEFAULT_EXEMPLARS: usize = 100;
 pub(super) async fn range(call: Call) -> Result {
     let time = call.range(HOUR)?;
     let step = call.step(&time)? / MILLI;
+    if step == (time.end() - time.start()) / MILLI {
+        // Traces Drilldown asks for its comparison this way, and reads only one sample.
+        return answer(call, whole(time), false).await;
+    }
     // A sample describes the step before its time. Steps are aligned, so that a graph stays still when it is refreshed.
     let first = (time.start() / MILLI).div_euclid(step) * step + step;
     let last = (time.end() / MILLI + step - 1).div_euclid(step) * step;
@@ -21,9 +27,14 @@ pub(super) async fn range(call: Call) -> Result {
 }
 
 pub(super) async fn instant(call: Call) -> Result {
-    let (start, end) = call.range(HOUR)?.into_inner();
-    let (end, length) = (end / MILLI, ((end - start) / MILLI).max(1));
-    answer(call, Params { lookback_ms: length, ..Params::range(end, end, length) }, true).await
+    let params = whole(call.range(HOUR)?);
+    answer(call, params, true).await
+}
+
+/// Returns the parameters of one step that covers a range of Unix nanoseconds.
+fn whole(time: RangeInclusive<i64>) -> Params {
+    let (end, length) = (time.end() / MILLI, ((time.end() - time.start()) / MILLI).max(1));
+    Params { lookback_ms: length, ..Params::range(end, end, length) }
 }
 
 async fn answer(mut call: Call, params: Params, is_instant: bool) -> Result {

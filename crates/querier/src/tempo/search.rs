@@ -10,7 +10,7 @@ use serde_json::{Value as Json, json};
 
 use super::key_value;
 use crate::call::{Call, HOUR, MILLI, Result, wrong};
-use crate::partial::PARTIAL;
+use crate::partial::{CUT_TRACE, PARTIAL};
 use crate::prometheus::answers::written;
 
 pub(super) async fn search(mut call: Call) -> Result {
@@ -31,7 +31,7 @@ pub(super) async fn search(mut call: Call) -> Result {
     let metrics = json!({ "inspectedSpans": inspected_spans.to_string(), "completedJobs": 1, "totalJobs": 1 });
     let mut response = call.json(Json::from_iter([("traces", traces), ("metrics", metrics)]))?;
     if is_cut {
-        response.headers_mut().append(PARTIAL, http::HeaderValue::from_static("a trace with too many spans"));
+        response.headers_mut().append(PARTIAL, CUT_TRACE);
     }
     Ok(response)
 }
@@ -98,7 +98,7 @@ fn span(span: &Span, fields: &[Field]) -> Json {
     let present = fields.iter().zip(&span.values).filter(|(_, value)| **value != Value::Nil);
     json!({
         "spanID": format!("{:016x}", span.id),
-        "name": span.name,
+        "name": *span.name,
         "startTimeUnixNano": span.start.max(0).to_string(),
         "durationNanos": span.duration.max(0).to_string(),
         "attributes": Json::from_iter(present.filter_map(attribute)),

@@ -11,9 +11,16 @@ use crate::call::{Call, HOUR, Result, wrong};
 
 const INTRINSIC: &str = "intrinsic";
 
+/// Parses a query that may still be being typed. Of an invalid query, only the complete conditions between `&&` count.
+fn filter(text: &str) -> Result<Query> {
+    let inside = text.trim().strip_prefix('{').and_then(|rest| rest.split('}').next()).filter(|_| !text.contains("||"));
+    let filters = inside.unwrap_or_default().split("&&").take(16).map(|condition| format!("{{{condition}}}"));
+    let complete = filters.filter(|filter| Query::parse(filter).is_ok());
+    Ok(Query::parse(text).or_else(|_| Query::parse(&complete.fold("{}".to_owned(), |all, one| all + "|" + &one)))?)
+}
+
 async fn tags(call: &mut Call, field: Field) -> Result<Tags> {
-    // The editor sends the query while it is being typed, so an invalid one filters nothing.
-    let filter = Query::parse(call.params.get("q").unwrap_or("{}")).or_else(|_| Query::parse("{}"))?;
+    let filter = filter(call.params.get("q").unwrap_or("{}"))?;
     let query = TagQuery { field, filter, time: call.range(6 * HOUR)?, limit: call.limit("limit", 5_000)? };
     let found = call.querier.engine.tags(&call.tenants, query).await?;
     Ok(call.noted(Scanned::default(), found))

@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use arrow_array::ArrayRef;
+use arrow_array::cast::AsArray;
+
 use super::held::Bounds;
 use super::lifetime::Lifetime;
 use super::memory_pool::Lease;
@@ -40,4 +43,10 @@ impl Drop for Charge {
     fn drop(&mut self) {
         self.memory.let_go(self.bytes);
     }
+}
+
+/// Returns the approximate size of a column's values.
+pub(crate) fn bytes_of(array: &ArrayRef) -> usize {
+    let texts = array.as_string_opt::<i32>().map_or(0, |texts| texts.value_data().len());
+    texts + array.len() * array.data_type().primitive_width().unwrap_or(4)
 }

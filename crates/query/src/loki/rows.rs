@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use arrow::compute::cast;
 use arrow_array::ArrayRef;
-use arrow_array::cast::AsArray;
 use bonghwa_block::{BlockReader, Column, RowRange};
 use bonghwa_cluster::seam;
 use bonghwa_logql::Wanted;
@@ -14,7 +13,7 @@ use bonghwa_streams::{BODY, LEVEL, TIME, Table};
 
 use super::scan::Scan;
 use crate::QueryError;
-use crate::admission::charge::Charge;
+use crate::admission::charge::{Charge, bytes_of};
 use crate::range::evaluate::stopped;
 use crate::storage::deleted::Deleted;
 use crate::storage::plan::Unit;
@@ -105,20 +104,12 @@ impl Rows {
 
     async fn read(&mut self, mut columns: Vec<Column>) -> Result<(), QueryError> {
         columns.retain(|column| self.table.get(column).is_none());
-        let numbers = &self.table.numbers;
-        if columns.is_empty() || numbers.is_empty() {
+        if columns.is_empty() || self.table.rows() == 0 {
             return Ok(());
         }
         let reader =
             self.reader().ok_or_else(|| QueryError::Internal(format!("a tail was not asked for {columns:?}")))?;
-        let range = |run: &[u32]| RowRange {
-            row_group: self.range.row_group,
-            rows: run[0] as usize..run[run.len() - 1] as usize + 1,
-        };
-        let ranges = match range(numbers) {
-            all if all.rows.len() == numbers.len() => vec![all],
-            _ => numbers.chunk_by(|a, b| a + 1 == *b).map(range).collect(),
-        };
+        let ranges = self.table.ranges(self.range.row_group);
         let arrays = reader.read_columns(&self.scan.source.tenant, &columns, &ranges).await?;
         self.add(columns, arrays)
     }
@@ -130,10 +121,4 @@ impl Rows {
         self.scan.count(&self.unit, |read| read.bytes += bytes as u64);
         self.charge.add(bytes)
     }
-}
-
-/// Returns the approximate size of a column's values.
-pub(super) fn bytes_of(array: &ArrayRef) -> usize {
-    let texts = array.as_string_opt::<i32>().map_or(0, |texts| texts.value_data().len());
-    texts + array.len() * array.data_type().primitive_width().unwrap_or(4)
 }

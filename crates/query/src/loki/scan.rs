@@ -20,8 +20,8 @@ use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 
 use super::lines::Direction;
-use super::rows::{Rows, bytes_of};
-use crate::admission::charge::Charge;
+use super::rows::Rows;
+use crate::admission::charge::{Charge, bytes_of};
 use crate::admission::held::Bounds;
 use crate::admission::lifetime::Lifetime;
 use crate::engine::Views;

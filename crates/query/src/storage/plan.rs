@@ -7,6 +7,7 @@ use std::sync::Arc;
 use arrow_array::RecordBatch;
 use bonghwa_block::{
     BlockError, BlockReader, Column, FooterCache, Predicate, PruneStats, PrunedRows, RowRange, ScanRequest,
+    possible_traces,
 };
 use bonghwa_cluster::TenantBlock;
 use bonghwa_model::{Signal, TenantId};
@@ -254,11 +255,10 @@ pub(crate) async fn plan_with(
     let mut opened = stream::iter(opening.collect::<Vec<_>>()).buffered(CONCURRENT_OPENS);
     let mut units = Vec::new();
     while let Some(block) = opened.try_next().await? {
-        pruned.inside += block.stats;
-        if block.stats.rows_selected == 0 {
-            pruned.blocks_by_index += 1;
-        } else {
-            units.push(Arc::new(Unit::Block(Box::new(block))));
+        pruned.inside += block.as_ref().map(|block| block.stats).unwrap_or_default();
+        match block.filter(|block| block.stats.rows_selected > 0) {
+            Some(block) => units.push(Arc::new(Unit::Block(Box::new(block)))),
+            None => pruned.blocks_by_index += 1,
         }
     }
     drop(opened);
@@ -287,18 +287,26 @@ pub(crate) fn share_out(units: &[Arc<Unit>], most: usize) -> Vec<Vec<Arc<Unit>>>
     shares.into_iter().map(|(_, units)| units).collect()
 }
 
+/// Opens and prunes a block. Returns `None` if it has none of the wanted traces.
 async fn open(
     source: &Source,
     block: TenantBlock,
     request: &ScanRequest,
     deleted: bool,
-) -> Result<PlannedBlock, QueryError> {
-    let reader = BlockReader::open(source.store.clone(), block.block().clone(), &source.footers).await?;
-    let pruned = reader.prune(&request.tenant, &request.predicate).await?;
+) -> Result<Option<PlannedBlock>, QueryError> {
+    let mut predicate = request.predicate.clone();
+    if let Some(ids) = &mut predicate.trace_ids {
+        *ids = possible_traces(&source.store, block.block(), &source.footers, ids).await?;
+        if ids.is_empty() {
+            return Ok(None);
+        }
+    }
+    let (reader, pruned) =
+        BlockReader::open_pruned(&source.store, block.block(), &source.footers, &request.tenant, &predicate).await?;
     let (stats, time) = (pruned.stats, (block.rows().min_time, block.rows().max_time));
     let (rest, written) =
         (Rest::Planned { reader: reader.into(), rows: Mutex::new(Some(pruned)) }, block.block().written);
-    Ok(PlannedBlock { rest, stats, time, written, deleted })
+    Ok(Some(PlannedBlock { rest, stats, time, written, deleted }))
 }
 
 enum By {

@@ -1,25 +1,25 @@
-//! Maps the fields of TraceQL to stored columns, and reads their values.
+//! Maps the fields of TraceQL to stored columns.
 
-use arrow_array::cast::AsArray;
-use arrow_array::types::{Float64Type, Int64Type, TimestampNanosecondType};
-use arrow_array::{Array, ArrayRef, RecordBatch};
 use bonghwa_block::{AttributeScope, Column, Comparison, Op, Predicate, Scalar, ValueType};
-use bonghwa_logql::json;
 use bonghwa_model::Kind;
 use bonghwa_timeseries::BinaryOp;
 use bonghwa_traceql::{Expr, Field, Intrinsic, Scope, Value};
-use serde_json::Value as Json;
 
 use crate::storage::view::AttributeKinds;
 
-/// The columns to read for some fields. The first two are always the start time and the trace id.
+/// The position of the start time in [`Columns::stored`].
+pub(super) const TIME: usize = 0;
+/// The position of the trace id in [`Columns::stored`].
+pub(super) const TRACE_ID: usize = 1;
+
+/// The columns to read for some fields.
 pub(super) struct Columns {
     pub stored: Vec<Column>,
-    sources: Vec<Source>,
+    pub sources: Vec<Source>,
 }
 
 /// Says how to read one field. The numbers are positions in [`Columns::stored`].
-enum Source {
+pub(super) enum Source {
     Nil,
     /// A column of one type, in which null means that the attribute is missing.
     Attribute(usize),
@@ -42,6 +42,22 @@ impl Columns {
             columns.sources.push(source);
         }
         columns
+    }
+
+    /// Returns the positions of the columns of the fields that `is_read` accepts.
+    pub fn of(&self, is_read: impl Fn(usize) -> bool) -> Vec<usize> {
+        let columns =
+            (0..self.sources.len()).filter(|field| is_read(*field)).flat_map(|field| match &self.sources[field] {
+                Source::Nil => Vec::new(),
+                Source::Each(at, Field::Intrinsic(Intrinsic::EventTime)) => vec![TIME, *at],
+                Source::Member(objects, _) => objects.clone(),
+                Source::Attribute(at)
+                | Source::Text(at)
+                | Source::Keyword(at)
+                | Source::Duration(at)
+                | Source::Each(at, _) => vec![*at],
+            });
+        columns.collect()
     }
 
     fn add(&mut self, column: Column) -> usize {
@@ -99,7 +115,7 @@ impl Columns {
 
     /// Adds the conditions of a filter that blocks and tails can test.
     pub fn push_down(&self, filter: &Expr, predicate: &mut Predicate) {
-        for (field, op, value) in filter.comparisons() {
+        for (field, op, value) in filter.conditions().into_iter().filter_map(Expr::comparison) {
             let column = match self.sources[field] {
                 Source::Attribute(at) | Source::Text(at) | Source::Keyword(at) | Source::Duration(at) => {
                     &self.stored[at]
@@ -118,7 +134,7 @@ impl Columns {
             match (column, value.integer(), Some(value.to_string()).filter(|text| is_text && !text.is_empty())) {
                 (
                     Column::Base("duration_ns") | Column::Attribute { value_type: ValueType::Int64, .. },
-                    Some(number),
+                    Some(number @ 1..),
                     _,
                 ) => {
                     compare(Scalar::Int64(number));
@@ -147,75 +163,4 @@ fn objects(scope: Scope) -> &'static [&'static str] {
 /// Reads a hexadecimal id. An empty or invalid id is 0.
 pub(super) fn id_of(hex: &str) -> u128 {
     u128::from_str_radix(hex, 16).unwrap_or(0)
-}
-
-/// A batch of spans with the columns of a plan.
-pub(super) struct Spans<'a> {
-    sources: &'a [Source],
-    arrays: &'a [ArrayRef],
-    /// The start of each span, in Unix nanoseconds.
-    pub times: &'a [i64],
-}
-
-impl<'a> Spans<'a> {
-    pub fn new(columns: &'a Columns, batch: &'a RecordBatch) -> Self {
-        let times =
-            batch.column(0).as_primitive_opt::<TimestampNanosecondType>().map_or(&[][..], |times| times.values());
-        Spans { sources: &columns.sources, arrays: batch.columns(), times }
-    }
-
-    pub fn trace_id(&self, row: usize) -> u128 {
-        id_of(self.text(1, row))
-    }
-
-    /// Returns the value of a field, by the field's position in the query.
-    pub fn value(&self, field: usize, row: usize) -> Value<'a> {
-        match &self.sources[field] {
-            Source::Nil => None,
-            Source::Attribute(at) => self.typed(*at, row),
-            Source::Text(at) => Some(Value::Text(self.text(*at, row).into())),
-            Source::Keyword(at) => Value::keyword(self.text(*at, row)),
-            Source::Duration(at) => self.typed(*at, row).and_then(|nanos| nanos.integer()).map(Value::Duration),
-            Source::Member(objects, key) => objects.iter().find_map(|at| member(self.text(*at, row), key)),
-            Source::Each(at, field) => {
-                let items: Vec<Json> = serde_json::from_str(self.text(*at, row)).unwrap_or_default();
-                let values =
-                    items.iter().map(|item| of_item(item, field, self.times[row])).filter(|v| *v != Value::Nil);
-                Some(Vec::from_iter(values)).filter(|values| !values.is_empty()).map(Value::Each)
-            }
-        }
-        .unwrap_or_default()
-    }
-
-    fn text(&self, at: usize, row: usize) -> &'a str {
-        self.arrays[at].as_string_opt::<i32>().filter(|texts| texts.is_valid(row)).map_or("", |texts| texts.value(row))
-    }
-
-    fn typed(&self, at: usize, row: usize) -> Option<Value<'a>> {
-        let array = Some(&self.arrays[at]).filter(|array| array.is_valid(row))?;
-        let text = array.as_string_opt::<i32>().map(|texts| Value::Text(texts.value(row).into()));
-        text.or_else(|| Some(Value::Int(array.as_primitive_opt::<Int64Type>()?.value(row))))
-            .or_else(|| Some(Value::Float(array.as_primitive_opt::<Float64Type>()?.value(row))))
-            .or_else(|| Some(Value::Bool(array.as_boolean_opt()?.value(row))))
-    }
-}
-
-fn member(object: &str, wanted: &str) -> Option<Value<'static>> {
-    let mut found = None;
-    json::members(object, &mut |key, raw| found = found.or((key == wanted).then_some(raw))).ok()?;
-    Some(Value::from_json(&serde_json::from_str(found?).ok()?))
-}
-
-/// Returns a field of an event or a link. `start` is the start of its span.
-fn of_item(item: &Json, field: &Field, start: i64) -> Value<'static> {
-    match field {
-        Field::Attribute(_, key) => Value::from_json(&item["attributes"][key]),
-        Field::Intrinsic(Intrinsic::EventName) => Value::from_json(&item["name"]),
-        Field::Intrinsic(Intrinsic::LinkSpanId) => Value::from_json(&item["span_id"]),
-        Field::Intrinsic(Intrinsic::LinkTraceId) => Value::from_json(&item["trace_id"]),
-        Field::Intrinsic(_) => {
-            item["time_unix_nano"].as_i64().map_or(Value::Nil, |t| Value::Duration(t.saturating_sub(start)))
-        }
-        _ => Value::Text(item["attributes"].to_string().into()),
-    }
 }

@@ -7,13 +7,14 @@ use std::time::Duration;
 use bonghwa_model::{Signal, TenantSet};
 use bonghwa_timeseries::plan::{Builder, Compile, Compiled, Grid};
 use bonghwa_timeseries::{Answer, Error, Labels, Params, Type};
-use bonghwa_traceql::{Collector, Exemplar, Query, Trace, Values};
+use bonghwa_traceql::{Collector, Exemplar, Expr, Measure, Query, Trace};
+use foldhash::HashMap;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use super::columns::Spans;
 use super::scan::{Sink, Store, Wanted};
-use super::traces::{ROUND_TRACES, TraceSink};
+use super::spans::Spans;
+use super::traces::TraceSink;
 use crate::admission::charge::Charge;
 use crate::range::language::{Language, Probe, Request, Selected};
 use crate::storage::found::Found;
@@ -83,22 +84,22 @@ impl Language for TraceQl {
         Box::pin(async move {
             let collector = Collector::new(query, selection)
                 .ok_or_else(|| QueryError::Internal("a search has no series".into()))?;
-            let sink = Arc::new(Mutex::new(Counter { query: query.clone(), collector, charge: store.charge() }));
+            let sink =
+                Arc::new(Mutex::new(Counter { query: query.clone(), collector, charge: store.charge(), charged: 0 }));
             if query.needs_traces() {
-                let is_cut = store.each_trace(query, time, ROUND_TRACES, sink.clone()).await?;
+                let is_cut = store.each_trace(query, time, sink.clone()).await?;
                 self.notes.lock().is_cut |= is_cut;
             } else {
                 let (fields, filter) = (&query.fields[..], query.candidates());
-                store.scan(Wanted { fields, reads_fields: true, filter, time, trace_ids: None }, sink.clone()).await?;
+                store.scan(Wanted { fields, filter, time, trace_ids: None }, sink.clone()).await?;
             }
             let mut series = Vec::new();
             sink.lock().collector.finish(|labels, samples, exemplars| {
                 self.notes.lock().exemplars.insert(labels.clone(), exemplars);
                 let (times, values) = samples.into_iter().unzip();
-                series.push((labels, Found { times, values, ..Found::default() }));
-            });
-            let samples = series.iter().map(|(_, found)| found.weight()).sum();
-            held.check(held.add((series.len() as u64, samples)), 0, store.bounds)?;
+                let found = Found { times, values, ..Found::default() };
+                held.check(held.add((1, found.weight())), 0, store.bounds).map(|_| series.push((labels, found)))
+            })?;
             Ok(Selected { series, divisible: false })
         })
     }
@@ -117,26 +118,88 @@ struct Counter {
     query: Arc<Query>,
     collector: Collector,
     charge: Charge,
+    charged: usize,
 }
 
 impl Counter {
-    fn add(&mut self, time: i64, trace_id: &dyn Fn() -> u128, span: Values<'_, '_>) -> Result<(), QueryError> {
-        let before = self.collector.bytes();
-        self.collector.add(time, trace_id, span);
-        if self.collector.bytes() > before { self.charge.add(self.collector.bytes() - before) } else { Ok(()) }
+    /// Charges the query for the memory that the collector has gained.
+    fn settle(&mut self) -> Result<(), QueryError> {
+        match self.collector.bytes() - std::mem::replace(&mut self.charged, self.collector.bytes()) {
+            0 => Ok(()),
+            more => self.charge.add(more),
+        }
+    }
+
+    /// Adds spans, grouped by some fields. Returns the rows that became exemplars, each with its number in the collector.
+    fn add(
+        &mut self,
+        spans: &Spans<'_>,
+        by: &[usize],
+        measure: impl Fn(usize) -> Option<Measure>,
+    ) -> Result<Vec<(usize, usize)>, QueryError> {
+        let (classes, mut series, mut exemplars) =
+            (spans.classes(|field| by.contains(&field)), Vec::new(), HashMap::default());
+        for row in classes.first_rows {
+            series.push(self.collector.series(&|field| spans.value(field, row)));
+            self.settle()?;
+        }
+        // Of equal spans, the newest is the exemplar. It tends to come last, so this order replaces exemplars less often.
+        for (row, (time, class)) in spans.times.iter().zip(&classes.of_row).enumerate().rev() {
+            if let Some(exemplar) =
+                measure(row).and_then(|own| self.collector.add_to(series[*class as usize], *time, own))
+            {
+                exemplars.insert(exemplar, row);
+            }
+        }
+        let mut tagged = Vec::from_iter(exemplars.into_iter().map(|(exemplar, row)| (row, exemplar)));
+        tagged.sort_unstable();
+        self.settle().map(|()| tagged)
     }
 }
 
 impl Sink for Counter {
-    fn take(&mut self, spans: &Spans<'_>, row: usize) -> Result<(), QueryError> {
-        self.add(spans.times[row], &|| spans.trace_id(row), &|field| spans.value(field, row))
+    fn reads(&self, field: usize) -> bool {
+        self.collector.grouping().is_none_or(|(by, value)| by.contains(&field) || value.reads(&|own| own == field))
+    }
+
+    fn reads_trace_ids(&self) -> bool {
+        false
+    }
+
+    fn take(&mut self, spans: &Spans<'_>) -> Result<Vec<(usize, usize)>, QueryError> {
+        let Some((by, value)) = self.collector.grouping() else {
+            for (row, time) in spans.times.iter().enumerate() {
+                self.collector.add(*time, &|field| spans.value(field, row));
+                self.settle()?;
+            }
+            return Ok(Vec::new());
+        };
+        match (spans.durations(&value), &value) {
+            (Some(nanos), _) => {
+                self.add(spans, &by, |row| Some(Measure { raw: nanos[row].max(0) as f64, is_duration: true }))
+            }
+            (_, Expr::Constant(value)) => {
+                let measure = Measure::of(value);
+                self.add(spans, &by, |_| measure)
+            }
+            _ => self.add(spans, &by, |row| Measure::of(&value.evaluate(&|field| spans.value(field, row)))),
+        }
+    }
+
+    fn identify(&mut self, exemplar: usize, time: i64, trace_id: u128) {
+        self.collector.identify(exemplar, time, trace_id);
     }
 }
 
 impl TraceSink for Counter {
     fn take(&mut self, id: u128, trace: &Trace) -> Result<(), QueryError> {
-        let query = self.query.clone();
-        let mut spans = query.spansets(trace).into_iter().flat_map(|set| set.spans);
-        spans.try_for_each(|at| self.add(trace.spans[at].start, &|| id, &|field| trace.value(&query.fields, at, field)))
+        for at in self.query.spansets(trace).into_iter().flat_map(|set| set.spans) {
+            let time = trace.spans[at].start;
+            if let Some(exemplar) = self.collector.add(time, &|field| trace.value(&self.query.fields, at, field)) {
+                self.collector.identify(exemplar, time, id);
+            }
+            self.settle()?;
+        }
+        Ok(())
     }
 }

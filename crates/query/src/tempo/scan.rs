@@ -1,32 +1,51 @@
-//! Reads the spans that pass a filter from all blocks and tails, starting with the newest block or tail.
+//! Reads the spans that pass a filter from all blocks and tails, starting with the newest.
 
 use std::cmp::Reverse;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
 
-use arrow_array::RecordBatch;
 use bonghwa_block::Predicate;
 use bonghwa_cluster::seam;
 use bonghwa_model::Signal;
 use bonghwa_traceql::{Expr, Field};
+use foldhash::HashSet;
+use futures::TryStreamExt;
 use futures::stream::FuturesUnordered;
-use futures::{StreamExt, TryStreamExt};
 use parking_lot::Mutex;
 
-use super::columns::{Columns, Spans};
+use super::columns::{Columns, TIME, TRACE_ID};
+use super::part::Part;
+use super::spans::Spans;
 use crate::admission::charge::Charge;
 use crate::admission::held::Bounds;
 use crate::admission::lifetime::Lifetime;
 use crate::engine::Views;
 use crate::range::evaluate::stopped;
-use crate::storage::plan::{self, Source, TablePlan, Unit};
+use crate::storage::plan::{self, Source};
 use crate::storage::view::{AttributeKinds, View};
-use crate::{Engine, QueryError, storage};
+use crate::{Engine, QueryError};
+
+/// The largest number of blocks that are open at once.
+const OPEN_BLOCKS: usize = 16;
 
 /// Takes the spans that passed the filter of a scan.
 pub(super) trait Sink: Send + 'static {
-    fn take(&mut self, spans: &Spans<'_>, row: usize) -> Result<(), QueryError>;
+    /// Returns whether [`Sink::take`] reads a field.
+    fn reads(&self, _field: usize) -> bool {
+        false
+    }
+
+    /// Returns whether [`Sink::take`] reads trace ids.
+    fn reads_trace_ids(&self) -> bool {
+        true
+    }
+
+    /// Takes spans. A sink that needs only a few trace ids returns their rows, sorted, each with a tag of its choice.
+    fn take(&mut self, spans: &Spans<'_>) -> Result<Vec<(usize, usize)>, QueryError>;
+
+    /// Takes the start and the trace id of a span that [`Sink::take`] has tagged.
+    fn identify(&mut self, _tag: usize, _time: i64, _trace_id: u128) {}
 
     /// Returns the oldest start time that is still wanted, in Unix nanoseconds.
     fn oldest(&self) -> i64 {
@@ -43,25 +62,29 @@ pub(super) struct Store<'a> {
     pub inspected: Arc<AtomicU64>,
 }
 
-/// The spans and fields that one scan reads.
+/// The spans that one scan reads.
+#[derive(Clone)]
 pub(super) struct Wanted<'a> {
     pub fields: &'a [Field],
-    /// Whether the sink reads fields. If not, only the fields of the filter are loaded.
-    pub reads_fields: bool,
     pub filter: Expr,
     /// The start times of the spans, in Unix nanoseconds.
     pub time: RangeInclusive<i64>,
-    /// The scan may skip the spans of all other traces.
-    pub trace_ids: Option<Vec<[u8; 16]>>,
+    /// If set, the spans must belong to these traces.
+    pub trace_ids: Option<Arc<HashSet<u128>>>,
 }
 
-struct Scan {
-    columns: Columns,
-    filter: Expr,
+/// The state that all parts of a scan share.
+pub(super) struct Scan {
+    pub columns: Columns,
+    /// The positions of the columns that the sink reads.
+    pub of_sink: Vec<usize>,
+    pub filter: Expr,
     time: RangeInclusive<i64>,
-    sink: Arc<Mutex<dyn Sink>>,
-    lifetime: Arc<Lifetime>,
-    inspected: Arc<AtomicU64>,
+    pub trace_ids: Option<Arc<HashSet<u128>>>,
+    pub sink: Arc<Mutex<dyn Sink>>,
+    pub lifetime: Arc<Lifetime>,
+    pub bounds: Bounds,
+    pub inspected: Arc<AtomicU64>,
 }
 
 impl Engine {
@@ -78,80 +101,60 @@ impl Store<'_> {
     }
 
     pub async fn scan(&self, wanted: Wanted<'_>, sink: Arc<Mutex<dyn Sink>>) -> Result<(), QueryError> {
-        let Wanted { fields, reads_fields, filter, time, trace_ids } = wanted;
+        let Wanted { fields, filter, time, trace_ids } = wanted;
         let kinds =
             self.tenants.iter().fold(AttributeKinds::default(), |all, (_, view)| all.and(view.attribute_kinds()));
-        let columns = Columns::new(fields, |at| reads_fields || filter.reads(&|own| own == at), &kinds);
-        let mut predicate =
-            Predicate { min_time: *time.start(), max_time: *time.end(), trace_ids, ..Default::default() };
+        let columns = Columns::new(fields, |at| sink.lock().reads(at) || filter.reads(&|own| own == at), &kinds);
+        let mut of_sink = columns.of(|at| sink.lock().reads(at));
+        of_sink.extend(sink.lock().reads_trace_ids().then_some(TRACE_ID).into_iter().chain([TIME]));
+        let mut ids = trace_ids.as_ref().map(|ids| Vec::from_iter(ids.iter().map(|id| id.to_be_bytes())));
+        ids.iter_mut().for_each(|ids| ids.sort_unstable_by_key(|id| u128::from_be_bytes(*id)));
+        let mut predicate = Predicate { trace_ids: ids, ..Default::default() };
         columns.push_down(&filter, &mut predicate);
-        let units = self.units(&columns, predicate).await?;
-        let (lifetime, inspected) = (self.lifetime.clone(), self.inspected.clone());
-        let (scan, mut running) =
-            (Arc::new(Scan { columns, filter, time, sink, lifetime, inspected }), FuturesUnordered::new());
-        for (plan, unit) in units {
-            if running.len() >= self.bounds.tasks.max(2) {
-                running.try_next().await?;
-            }
-            let task = seam::spawn(scan.clone().read(plan, unit));
-            running.push(async { task.join().await.ok_or_else(stopped)? });
-        }
-        running.try_collect().await
-    }
-
-    async fn units(
-        &self,
-        columns: &Columns,
-        predicate: Predicate,
-    ) -> Result<Vec<(Arc<TablePlan>, Arc<Unit>)>, QueryError> {
-        // A leader compares each span with each id, so it gets only short lists.
-        let few_ids = predicate.trace_ids.clone().filter(|ids| ids.len() <= Predicate::MANY_TRACE_IDS);
-        let (of_tails, mut units) = (Predicate { trace_ids: few_ids, ..predicate.clone() }, Vec::new());
+        let (lifetime, bounds, inspected) = (self.lifetime.clone(), self.bounds, self.inspected.clone());
+        let scan = Arc::new(Scan { columns, of_sink, filter, time, trace_ids, sink, lifetime, bounds, inspected });
+        // Tails come first, before their leaders release them. A leader compares each span with each id, so it gets only
+        // short lists.
+        let mut of_tails = predicate.clone();
+        of_tails.trace_ids.take_if(|ids| ids.len() > Predicate::MANY_TRACE_IDS);
         for (source, view) in &self.tenants {
-            let tails = View { tails: view.tails.clone(), ..View::empty(Signal::Traces) };
-            let blocks =
-                View { blocks: view.blocks.clone(), deletes: view.deletes.clone(), ..View::empty(Signal::Traces) };
-            for (view, predicate) in [(tails, of_tails.clone()), (blocks, predicate.clone())] {
-                let plan = Arc::new(plan::plan(source, &view, columns.stored.clone(), predicate, true).await?);
-                units.extend(plan.units.iter().map(|unit| (plan.clone(), unit.clone())));
+            scan.read(source, View { tails: view.tails.clone(), ..View::empty(Signal::Traces) }, &of_tails).await?;
+        }
+        for (source, view) in &self.tenants {
+            let mut blocks = view.blocks.clone();
+            blocks.retain(|block| {
+                block.rows().min_time <= *scan.time.end() && block.rows().max_time >= *scan.time.start()
+            });
+            blocks.sort_by_key(|block| Reverse(block.rows().max_time));
+            // The newest blocks are often enough for a search.
+            let (first, rest) = blocks.split_at(blocks.len().min(2));
+            for some in [first].into_iter().chain(rest.chunks(OPEN_BLOCKS)) {
+                let some = View { blocks: some.to_vec(), deletes: view.deletes.clone(), ..View::empty(Signal::Traces) };
+                scan.read(source, some, &predicate).await?;
             }
         }
-        // Tails come first, before their leaders release them.
-        units.sort_by_key(|(_, unit)| (matches!(**unit, Unit::Block(_)), Reverse(unit.time().1)));
-        Ok(units)
+        Ok(())
     }
 }
 
 impl Scan {
-    async fn read(self: Arc<Self>, plan: Arc<TablePlan>, unit: Arc<Unit>) -> Result<(), QueryError> {
-        let (is_wanted, failed) =
-            (|| unit.time().1 >= self.sink.lock().oldest(), |error| QueryError::of_stream(&error));
-        if !is_wanted() {
-            return Ok(());
-        }
-        // The batches of a tail are small, so several go to the other thread together.
-        let together = if matches!(*unit, Unit::Tail(_)) { 16 } else { 1 };
-        let mut chunks = storage::scan::open(&plan, &unit).await.map_err(failed)?.ready_chunks(together);
-        while let Some(batches) = chunks.next().await.filter(|_| is_wanted()) {
-            let scan = self.clone();
-            let work = move || batches.into_iter().try_for_each(|batch| scan.deliver(&batch.map_err(failed)?));
-            seam::blocking(work).await.ok_or_else(stopped)??;
-        }
-        Ok(())
+    /// Returns the start times that are still wanted.
+    pub fn time(&self) -> RangeInclusive<i64> {
+        self.sink.lock().oldest().max(*self.time.start())..=*self.time.end()
     }
 
-    fn deliver(&self, batch: &RecordBatch) -> Result<(), QueryError> {
-        let spans = Spans::new(&self.columns, batch);
-        self.inspected.fetch_add(spans.times.len() as u64, Relaxed);
-        for first in (0..spans.times.len()).step_by(256) {
-            self.lifetime.check()?;
-            let time = self.sink.lock().oldest().max(*self.time.start())..=*self.time.end();
-            let passes =
-                |row: &usize| time.contains(&spans.times[*row]) && self.filter.holds(&|field| spans.value(field, *row));
-            let rows = Vec::from_iter((first..spans.times.len()).take(256).filter(passes));
-            let sink = &mut *self.sink.lock();
-            rows.into_iter().try_for_each(|row| sink.take(&spans, row))?;
+    async fn read(self: &Arc<Self>, source: &Source, view: View, predicate: &Predicate) -> Result<(), QueryError> {
+        let (min_time, max_time) = self.time().into_inner();
+        let predicate = Predicate { min_time, max_time, ..predicate.clone() };
+        let plan = Arc::new(plan::plan(source, &view, self.columns.stored.clone(), predicate, true).await?);
+        let mut running = FuturesUnordered::new();
+        for part in Part::all(self, &plan)? {
+            if running.len() >= (2 * self.bounds.tasks).min(8) {
+                running.try_next().await?;
+            }
+            let task = seam::spawn(part.read());
+            running.push(async { task.join().await.ok_or_else(stopped)? });
         }
-        Ok(())
+        running.try_collect().await
     }
 }

@@ -11,7 +11,7 @@ use bonghwa_traceql::{Query, Span, Spanset, Trace, Value};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use super::traces::{ROUND_TRACES, TraceSink};
+use super::traces::TraceSink;
 use crate::admission::charge::Charge;
 use crate::{Engine, MetricsAnswer, QueryError};
 
@@ -85,17 +85,12 @@ impl Engine {
                 let views = engine.views(&tenants, &[Signal::Traces].into(), &lifetime).await?;
                 missing.note(&views);
                 let store = engine.spans_in(&views, &lifetime);
-                let first = if search.order == TraceOrder::Newest {
-                    ROUND_TRACES.min(2 * search.limit + 1)
-                } else {
-                    ROUND_TRACES
-                };
                 let best = Arc::new(Mutex::new(Best {
                     search: search.clone(),
                     traces: BTreeMap::new(),
                     charge: store.charge(),
                 }));
-                let is_cut = store.each_trace(&search.query, search.time, first, best.clone()).await?;
+                let is_cut = store.each_trace(&search.query, search.time, best.clone()).await?;
                 let traces =
                     std::mem::take(&mut best.lock().traces).into_values().rev().map(|(trace, _)| trace).collect();
                 Ok(FoundTraces { traces, inspected_spans: store.inspected.load(Relaxed), is_cut })
@@ -113,7 +108,7 @@ impl Best {
     fn summary(&self, id: u128, trace: &Trace, sets: Vec<Spanset>) -> FoundTrace {
         let (fields, mut services) = (&self.search.query.fields, BTreeMap::<String, (usize, usize)>::new());
         for span in &trace.spans {
-            let (spans, errors) = services.entry(span.service.clone()).or_default();
+            let (spans, errors) = services.entry(span.service.to_string()).or_default();
             (*spans, *errors) = (*spans + 1, *errors + usize::from(span.is_error));
         }
         let shown = |at: &usize| {
@@ -124,7 +119,7 @@ impl Best {
             let spans = set.spans.iter().take(self.search.spans_per_set).map(shown).collect();
             (set, spans)
         };
-        let root = trace.root().map(|root| (root.service.clone(), root.name.clone()));
+        let root = trace.root().map(|root| (root.service.to_string(), root.name.to_string()));
         FoundTrace {
             id,
             root,
@@ -160,7 +155,11 @@ impl TraceSink for Best {
         self.charge.add(bytes)
     }
 
+    fn first_round(&self) -> Option<usize> {
+        (self.search.order == TraceOrder::Newest).then_some(2 * self.search.limit + 1)
+    }
+
     fn wants_older(&self, time: i64) -> bool {
-        self.search.order != TraceOrder::Newest || self.worst().is_none_or(|(_, start, _)| start <= time)
+        self.worst().is_none_or(|(_, start, _)| start <= time)
     }
 }

@@ -12,8 +12,8 @@ use bonghwa_traceql::{Field, Query, Scope, Trace, Value};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use super::columns::Spans;
 use super::scan::{Sink, Store, Wanted};
+use super::spans::Spans;
 use super::traces::TraceSink;
 use crate::admission::charge::Charge;
 use crate::{Engine, MetricsAnswer, QueryError};
@@ -74,14 +74,9 @@ impl Engine {
                 };
                 let sink = Arc::new(Mutex::new(distinct));
                 if field.needs_trace() {
-                    store.each_trace(&query, time, MAX_TRACES, sink.clone()).await?;
+                    store.each_trace(&query, time, sink.clone()).await?;
                 } else {
-                    store
-                        .scan(
-                            Wanted { fields: &query.fields, reads_fields: true, filter, time, trace_ids: None },
-                            sink.clone(),
-                        )
-                        .await?;
+                    store.scan(Wanted { fields: &query.fields, filter, time, trace_ids: None }, sink.clone()).await?;
                 }
                 Ok(std::mem::take(&mut sink.lock().tags))
             })
@@ -131,9 +126,20 @@ impl Distinct {
 }
 
 impl Sink for Distinct {
-    fn take(&mut self, spans: &Spans<'_>, row: usize) -> Result<(), QueryError> {
-        self.spans += 1;
-        self.add(&spans.value(self.fields.len() - 1, row))
+    fn reads(&self, field: usize) -> bool {
+        field == self.fields.len() - 1
+    }
+
+    fn reads_trace_ids(&self) -> bool {
+        false
+    }
+
+    fn take(&mut self, spans: &Spans<'_>) -> Result<Vec<(usize, usize)>, QueryError> {
+        self.spans += spans.rows().len();
+        for row in spans.classes(|field| self.reads(field)).first_rows {
+            self.add(&spans.value(self.fields.len() - 1, row))?;
+        }
+        Ok(Vec::new())
     }
 
     fn oldest(&self) -> i64 {
@@ -144,6 +150,10 @@ impl Sink for Distinct {
 impl TraceSink for Distinct {
     fn take(&mut self, _: u128, trace: &Trace) -> Result<(), QueryError> {
         (0..trace.spans.len()).try_for_each(|at| self.add(&trace.value(&self.fields, at, self.fields.len() - 1)))
+    }
+
+    fn first_round(&self) -> Option<usize> {
+        Some(MAX_TRACES)
     }
 
     fn wants_older(&self, _: i64) -> bool {

@@ -1,9 +1,11 @@
-//! Loads the whole traces that may match a query, in rounds from the newest to the oldest.
+//! Loads the whole traces that may match a query.
 //!
-//! Each round scans twice. The first scan finds the newest candidate spans of traces that were not loaded yet. The second
-//! gathers all spans of those traces from all blocks and tails. So the result does not depend on where spans are stored.
+//! One scan finds the ids of traces with a candidate span. Another gathers all spans of those traces from all blocks and
+//! tails. So the result does not depend on where spans are stored, or on when they arrived.
+//!
+//! A search for the newest traces tries a few candidates first, and then more in each round. Other queries take all
+//! candidates in the order of their ids, which is the order of compacted blocks.
 
-use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -12,21 +14,29 @@ use bonghwa_traceql::{Expr, Field, Intrinsic, Query, Scope, Span, Trace, Value};
 use foldhash::{HashMap, HashSet};
 use parking_lot::Mutex;
 
-use super::columns::{Spans, id_of};
+use super::candidates::ID_BYTES;
 use super::scan::{Sink, Store, Wanted};
+use super::spans::Spans;
 use crate::QueryError;
 use crate::admission::charge::Charge;
 use crate::range::evaluate::stopped;
 use crate::trace::SLACK;
 
-/// The largest number of traces in one round.
-pub(super) const ROUND_TRACES: usize = 50_000;
 /// A query sees at most this many spans of one trace.
 const MAX_SPANS: usize = 200_000;
+/// The largest number of traces that are loaded together.
+const TOGETHER: usize = 25_000;
+/// A filter of another span narrows the candidates only if at most this many traces pass it.
+const RARE: usize = 5_000;
 
 /// Takes whole traces.
 pub(super) trait TraceSink: Send + 'static {
     fn take(&mut self, id: u128, trace: &Trace) -> Result<(), QueryError>;
+
+    /// Returns how many of the newest traces may be enough. `None` means that all traces are needed.
+    fn first_round(&self) -> Option<usize> {
+        None
+    }
 
     /// Returns whether a trace that starts at this time or earlier can still change the result.
     fn wants_older(&self, _time: i64) -> bool {
@@ -34,40 +44,7 @@ pub(super) trait TraceSink: Send + 'static {
     }
 }
 
-/// Keeps the traces with the newest candidate spans.
-struct Newest {
-    limit: usize,
-    /// Each kept trace with the start of its newest candidate span.
-    ordered: BTreeSet<(i64, u128)>,
-    times: HashMap<u128, i64>,
-    /// The traces of earlier rounds.
-    loaded: HashSet<u128>,
-}
-
-impl Sink for Newest {
-    fn take(&mut self, spans: &Spans<'_>, row: usize) -> Result<(), QueryError> {
-        let (time, id) = (spans.times[row], spans.trace_id(row));
-        if self.times.get(&id) >= Some(&time) || self.loaded.contains(&id) {
-            return Ok(());
-        }
-        if let Some(older) = self.times.insert(id, time) {
-            self.ordered.remove(&(older, id));
-        }
-        self.ordered.insert((time, id));
-        if self.ordered.len() > self.limit
-            && let Some((_, oldest)) = self.ordered.pop_first()
-        {
-            self.times.remove(&oldest);
-        }
-        Ok(())
-    }
-
-    fn oldest(&self) -> i64 {
-        self.ordered.first().filter(|_| self.ordered.len() >= self.limit).map_or(i64::MIN, |(time, _)| *time)
-    }
-}
-
-/// Gathers the spans of some traces.
+/// Gathers spans by trace.
 struct Gather {
     /// The number of the query's fields. The fields that every [`Span`] has come after them.
     fields: usize,
@@ -77,84 +54,105 @@ struct Gather {
 }
 
 impl Sink for Gather {
-    fn take(&mut self, spans: &Spans<'_>, row: usize) -> Result<(), QueryError> {
-        let Some(trace) = self.traces.get_mut(&spans.trace_id(row)) else { return Ok(()) };
-        if trace.len() == MAX_SPANS {
-            self.is_cut = true;
-            return Ok(());
+    fn reads(&self, _: usize) -> bool {
+        true
+    }
+
+    fn take(&mut self, spans: &Spans<'_>) -> Result<Vec<(usize, usize)>, QueryError> {
+        let [id, parent, name, duration, status, service] = std::array::from_fn(|at| self.fields + at);
+        let classes = spans.classes(|field| [name, status, service].contains(&field));
+        let text = |field, row| Arc::<str>::from(spans.value(field, row).to_string());
+        let shared =
+            |&row: &usize| (text(name, row), text(service, row), spans.value(status, row) == Value::Keyword("error"));
+        let shared = Vec::from_iter(classes.first_rows.iter().map(shared));
+        let mut bytes = shared.iter().map(|(name, service, _)| 32 + name.len() + service.len()).sum();
+        for (row, &start) in spans.times.iter().enumerate() {
+            let trace = self.traces.entry(spans.trace_id(row)).or_default();
+            if trace.len() == MAX_SPANS {
+                self.is_cut = true;
+                continue;
+            }
+            let (name, service, is_error) = shared[classes.of_row[row] as usize].clone();
+            let values = Vec::from_iter((0..self.fields).map(|field| spans.value(field, row).owned()));
+            // Arranging the spans as a tree copies them once.
+            bytes += 3 * size_of::<Span>() + values.iter().map(Value::bytes).sum::<usize>();
+            if bytes > 1 << 20 {
+                self.charge.add(std::mem::take(&mut bytes))?;
+            }
+            let (id, parent_id) = (spans.span_id(id, row), spans.span_id(parent, row));
+            let duration = spans.value(duration, row).integer().unwrap_or(0);
+            trace.push(Span { id, parent_id, start, duration, name, service, is_error, values });
         }
-        let [id, parent, name, duration, status, service] =
-            std::array::from_fn(|at| spans.value(self.fields + at, row));
-        let [id, parent_id] = [id, parent].map(|id| id_of(&id.to_string()) as u64);
-        let (name, service, is_error) = (name.to_string(), service.to_string(), status == Value::Keyword("error"));
-        let values = Vec::from_iter((0..self.fields).map(|field| spans.value(field, row).owned()));
-        // Arranging the spans as a tree copies them once.
-        self.charge
-            .add(3 * size_of::<Span>() + name.len() + service.len() + values.iter().map(Value::bytes).sum::<usize>())?;
-        let (start, duration) = (spans.times[row], duration.integer().unwrap_or(0));
-        trace.push(Span { id, parent_id, start, duration, name, service, is_error, values });
-        Ok(())
+        self.charge.add(bytes).map(|()| Vec::new())
     }
 }
 
+/// Widens the start times of candidate spans to those of all spans of their traces.
+fn around(time: &RangeInclusive<i64>) -> RangeInclusive<i64> {
+    time.start().saturating_sub(SLACK)..=time.end().saturating_add(SLACK)
+}
+
 impl Store<'_> {
-    /// Gives a sink the traces that have a candidate span in a time range. The first round loads `limit` traces. Returns
-    /// whether a trace had too many spans, and was cut.
+    /// Gives a sink the traces that have a candidate span in a time range. Returns whether a trace had too many spans, and
+    /// was cut.
     pub async fn each_trace(
         &self,
         query: &Query,
-        mut time: RangeInclusive<i64>,
-        mut limit: usize,
+        time: RangeInclusive<i64>,
         sink: Arc<Mutex<dyn TraceSink>>,
     ) -> Result<bool, QueryError> {
-        let (mut loaded, mut charge, mut is_cut, mut at_once) =
-            (HashSet::default(), self.charge(), false, ROUND_TRACES);
-        loop {
-            let newest =
-                Arc::new(Mutex::new(Newest { limit, ordered: BTreeSet::new(), times: HashMap::default(), loaded }));
-            let (fields, filter) = (&query.fields[..], query.candidates());
-            self.scan(
-                Wanted { fields, reads_fields: false, filter, time: time.clone(), trace_ids: None },
-                newest.clone(),
-            )
-            .await?;
-            let found = Vec::from_iter(newest.lock().ordered.iter().copied());
-            let mut rest = &found[..];
-            while let Some(some) = rest.chunks(at_once).next() {
-                match self.gather(query, some).await {
-                    // The traces are larger than expected, so fewer are loaded together.
-                    Err(QueryError::Limit { .. }) if some.len() > 1 => at_once = some.len().div_ceil(4),
-                    gathered => {
-                        is_cut |= self.deliver(gathered?, sink.clone()).await?;
-                        rest = &rest[some.len()..];
-                    }
-                }
-            }
-            let Some((oldest, _)) =
-                found.first().filter(|(oldest, _)| found.len() == limit && sink.lock().wants_older(*oldest))
-            else {
-                return Ok(is_cut);
-            };
-            loaded = std::mem::take(&mut newest.lock().loaded);
-            loaded.extend(found.iter().map(|(_, id)| id));
-            charge.add(32 * found.len())?;
-            (time, limit) = (*time.start()..=*oldest, ROUND_TRACES.min(limit * 32));
+        let mut wanted = Wanted { fields: &query.fields, filter: query.candidates(), time, trace_ids: None };
+        for filter in query.companions() {
+            let rare = self.all_traces(Wanted { filter, time: around(&wanted.time), ..wanted.clone() }, RARE).await?;
+            wanted.trace_ids = rare.map(Arc::new).or(wanted.trace_ids);
         }
+        let (mut loaded, mut is_cut, mut round) = (HashSet::default(), false, sink.lock().first_round());
+        while let Some(limit) = round.filter(|limit| *limit <= 4 * TOGETHER) {
+            let found = self.newest_traces(wanted.clone(), limit).await?;
+            let Some(((oldest, _), (newest, _))) = found.first().zip(found.last()) else { return Ok(is_cut) };
+            let ids = found.iter().map(|(_, id)| *id).filter(|id| loaded.insert(*id)).collect();
+            is_cut |= self.load(query, ids, *oldest..=*newest, &sink).await?;
+            if found.len() < limit || !sink.lock().wants_older(*oldest) {
+                return Ok(is_cut);
+            }
+            (wanted.time, round) = (*wanted.time.start()..=*oldest, Some(limit * 8));
+        }
+        let (all, mut charge) = (self.all_traces(wanted.clone(), usize::MAX).await?, self.charge());
+        let ids = Vec::from_iter(all.into_iter().flatten().filter(|id| !loaded.contains(id)));
+        charge.add(ID_BYTES * ids.len())?;
+        Ok(self.load(query, ids, wanted.time, &sink).await? || is_cut)
     }
 
-    /// Loads traces. They are sorted by the start of one of their spans.
-    async fn gather(&self, query: &Query, traces: &[(i64, u128)]) -> Result<Arc<Mutex<Gather>>, QueryError> {
+    /// Gives a sink some traces, whose candidate spans start in a time range. Returns whether one was cut.
+    async fn load(
+        &self,
+        query: &Query,
+        mut ids: Vec<u128>,
+        time: RangeInclusive<i64>,
+        sink: &Arc<Mutex<dyn TraceSink>>,
+    ) -> Result<bool, QueryError> {
         use Intrinsic::{Duration, Name, ParentId, SpanId, Status};
         let (own, service) =
             ([SpanId, ParentId, Name, Duration, Status], Field::Attribute(Scope::Resource, "service.name".into()));
         let fields = &[&query.fields[..], &own.map(Field::Intrinsic), &[service]].concat();
-        let time = traces[0].0.saturating_sub(SLACK)..=traces[traces.len() - 1].0.saturating_add(SLACK);
-        let trace_ids = Some(traces.iter().map(|(_, id)| id.to_be_bytes()).collect());
-        let traces = traces.iter().map(|(_, id)| (*id, Vec::new())).collect();
-        let gather =
-            Arc::new(Mutex::new(Gather { fields: query.fields.len(), traces, is_cut: false, charge: self.charge() }));
-        self.scan(Wanted { fields, reads_fields: true, filter: Expr::TRUE, time, trace_ids }, gather.clone()).await?;
-        Ok(gather)
+        ids.sort_unstable();
+        let (mut rest, mut together, mut is_cut) = (&ids[..], TOGETHER, false);
+        while let Some(some) = rest.chunks(together).next() {
+            let gather =
+                Gather { fields: query.fields.len(), traces: HashMap::default(), is_cut: false, charge: self.charge() };
+            let (gather, trace_ids) = (Arc::new(Mutex::new(gather)), Some(Arc::new(some.iter().copied().collect())));
+            match self.scan(Wanted { fields, filter: Expr::TRUE, time: around(&time), trace_ids }, gather.clone()).await
+            {
+                // The traces are larger than expected, so fewer are loaded together.
+                Err(QueryError::Limit { .. }) if some.len() > 1 => together = some.len().div_ceil(4),
+                Err(error) => return Err(error),
+                Ok(()) => {
+                    is_cut |= self.deliver(gather, sink.clone()).await?;
+                    rest = &rest[some.len()..];
+                }
+            }
+        }
+        Ok(is_cut)
     }
 
     async fn deliver(&self, gather: Arc<Mutex<Gather>>, sink: Arc<Mutex<dyn TraceSink>>) -> Result<bool, QueryError> {

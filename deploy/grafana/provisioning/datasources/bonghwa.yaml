@@ -46,13 +46,13 @@ datasources:
     jsonData:
       # The service graph needs metrics.service_graph.enabled.
       serviceMap: { datasourceUid: bonghwa-metrics }
-      # A span opens the lines of its trace, in all services.
+      # A span opens the lines of its trace, in all services. Grafana removes the leading zeros of a 64-bit id.
       tracesToLogsV2: &logs
         datasourceUid: bonghwa-logs
         spanStartTimeShift: -5m
         spanEndTimeShift: 5m
         customQuery: true
-        query: '{service_name=~".+"} | trace_id="$${__span.traceId}"'
+        query: '{service_name=~".+"} | trace_id=~"$${__span.traceId}|0000000000000000$${__span.traceId}"'
       # A span opens the span metrics of its service.
       tracesToMetrics:
         datasourceUid: bonghwa-metrics

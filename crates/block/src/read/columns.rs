@@ -1,4 +1,4 @@
-//! Reads a block for a log query: its gram index, its granule statistics, and single columns of selected rows.
+//! Reads a block for LogQL and TraceQL: its gram index, its granule statistics, and single columns of selected rows.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use arrow_array::{ArrayRef, DictionaryArray, Int32Array, StringArray, new_null_array};
 use arrow_schema::{DataType, Schema};
-use bonghwa_model::TenantId;
+use bonghwa_model::{Signal, TenantId};
 use futures::TryStreamExt;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::file::metadata::ColumnChunkMetaData;
@@ -16,10 +16,24 @@ use super::plan::{PlannedRowGroup, RowRange};
 use super::scan::BlockReader;
 use crate::index::grams::slots_of;
 use crate::logical::Arrays;
-use crate::{BlockError, Column};
+use crate::{BlockError, Column, time_column};
 
 /// The maximum number of grams that one query looks up in a block. Needles beyond this limit are not used for pruning.
 const MAX_GRAMS: usize = 256;
+
+/// Returns the grams of alternative needles, in rounds of lookups. A single long needle takes two rounds, because a few of
+/// its grams usually rule out the whole block.
+fn rounds(any: &[String]) -> Vec<Vec<Vec<u32>>> {
+    let texts = Vec::from_iter(any.iter().map(|text| slots_of(text)));
+    match &texts[..] {
+        [slots] if slots.len() >= 8 => {
+            let first = Vec::from_iter(slots.iter().step_by(slots.len() / 4).copied());
+            let rest = slots.iter().copied().filter(|slot| !first.contains(slot)).collect();
+            vec![vec![first], vec![rest]]
+        }
+        _ => vec![texts],
+    }
+}
 
 impl BlockReader {
     /// Keeps the granules that may contain at least one needle from every list. Returns the number of dropped row
@@ -36,8 +50,7 @@ impl BlockReader {
         {
             return Err(BlockError::damaged(&self.path, "its gram index does not fit its granules"));
         }
-        for any in needles {
-            let texts = Vec::from_iter(any.iter().map(|text| slots_of(text)));
+        for texts in needles.iter().flat_map(|any| rounds(any)) {
             let ranges = Vec::from_iter(texts.iter().flatten().map(|slot| index.line_of(*slot)));
             if row_groups.is_empty() || ranges.len() > left || texts.iter().any(Vec::is_empty) {
                 continue;
@@ -63,7 +76,9 @@ impl BlockReader {
 
     /// Returns a time range that covers the given rows, from Parquet's page index.
     pub fn time_of(&self, rows: &RowRange) -> Option<RangeInclusive<i64>> {
-        let (ColumnIndexMetaData::INT64(bounds), pages) = self.pages(self.footer.layout.index("time")?, rows)? else {
+        let (ColumnIndexMetaData::INT64(bounds), pages) =
+            self.pages(self.footer.layout.index(time_column(self.footer.layout.signal))?, rows)?
+        else {
             return None;
         };
         let least = pages.clone().filter_map(|page| bounds.min_value(page)).min()?;
@@ -88,8 +103,22 @@ impl BlockReader {
         chunk.map_or(0.0, |chunk| chunk.uncompressed_size() as f64 / chunk.num_values().max(1) as f64)
     }
 
+    /// Estimates the memory that [`Self::read_columns`] needs for one row of a row group, in bytes.
+    pub fn row_bytes(&self, tenant: &TenantId, columns: &[Column], row_group: usize) -> Result<usize, BlockError> {
+        let mut mapping = self.plan_rows(tenant, columns, &[])?.mapping;
+        mapping.keep_ids_binary();
+        let copied = mapping.only_copied();
+        let bytes = |field: &usize| {
+            let chunk = self.chunk(row_group, *field)?;
+            // A conversion expands a dictionary, and the footer does not say how long its texts are.
+            let expanded = if copied.contains(field) { 4 } else { 128 };
+            Some((chunk.uncompressed_size() / chunk.num_values().max(1)) as usize + expanded)
+        };
+        Ok(mapping.needed.iter().filter_map(bytes).sum())
+    }
+
     /// Reads columns for the given rows of one row group. A dictionary-encoded string column is returned as a
-    /// dictionary array with 32-bit keys.
+    /// dictionary array with 32-bit keys. The ids of spans are returned as bytes, not as text.
     pub async fn read_columns(
         &self,
         tenant: &TenantId,
@@ -98,6 +127,9 @@ impl BlockReader {
     ) -> Result<Vec<ArrayRef>, BlockError> {
         let mut plan = self.plan_rows(tenant, columns, rows)?;
         plan.is_one_batch = true;
+        if self.footer.layout.signal == Signal::Traces {
+            plan.mapping.keep_ids_binary();
+        }
         let (first, last) =
             rows.first().zip(rows.last()).ok_or_else(|| BlockError::Request("no rows are named".into()))?;
         let (span, count) =

@@ -16,8 +16,8 @@ use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::{WebSocketStream, client_async};
 
+use super::logs::{ALL, LOGS};
 use super::servers::Server;
-use super::shapes::ALL;
 use crate::bonghwa::Bonghwa;
 
 /// About 10 MB/s. Each request has one marked line.
@@ -38,7 +38,7 @@ pub struct Delays {
 
 /// Measures on a fresh server, and prints the result.
 pub async fn measure(seconds: u32) -> Result<Delays> {
-    let server = Bonghwa::launch().await?;
+    let server = Bonghwa::launch(&LOGS).await?;
     let url = server.url("loki/api/v1/tail").replacen("http", "ws", 1);
     let url = Url::parse_with_params(&url, [("query", format!("{ALL} |= {MARK:?}"))])?;
     let (socket, _) =
@@ -68,7 +68,7 @@ async fn send(server: &Bonghwa, lines: u32) -> Result<(Vec<(String, Instant)>, f
             (record.time_unix_nano, record.observed_time_unix_nano) = (now, now);
         }
         request.resource_logs[0].scope_logs[0].log_records[0].body = Some(text(line.clone()));
-        let batch = super::set(vec![request.encode_to_vec().into()]);
+        let batch = super::set(LOGS.signal, vec![request.encode_to_vec().into()]);
         server.insert(&batch).await?;
         anyhow::Ok(((line, Instant::now()), batch.bytes()))
     });

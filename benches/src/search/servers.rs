@@ -1,51 +1,45 @@
-//! The three log stores behind one interface.
+//! The three servers behind one interface.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use bonghwa_benches::sets::{BASE_TIME, Set};
-use bonghwa_testkit::Signal;
-use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
-use opentelemetry_proto::tonic::common::v1::{AnyValue, any_value};
-use prost::Message as _;
 use reqwest::RequestBuilder;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::shapes::{ALL, Returns, Shape};
+use super::{Data, Returns, Shape, logs, traces};
 use crate::bonghwa::Bonghwa;
 use crate::process::{Process, Program, SERVER, Usage, directory_size, free_port};
 use crate::sender::{Dialect, Target, replay};
 use crate::{bonghwa, peers, setup};
 
 /// The start of every query's time range, in Unix seconds.
-const START: u64 = BASE_TIME / 1_000_000_000;
-const OTLP: Dialect = Dialect::Otlp(Signal::Logs);
+pub const START: u64 = BASE_TIME / 1_000_000_000;
 const DEADLINE: Duration = Duration::from_secs(600);
 
 pub trait Server: Sized {
     const NAME: &str;
+    /// Whether the server takes ClickHouse's rows instead of OTLP.
+    const TAKES_ROWS: bool = false;
 
     /// Starts an empty server on one core.
-    async fn launch() -> Result<Self>;
+    async fn launch(data: &Data) -> Result<Self>;
     async fn version(&self) -> Result<String>;
     fn usage(&self) -> Result<Usage>;
     async fn restart_cold(&mut self) -> Result<()>;
-    fn encode(request: &ExportLogsServiceRequest) -> Vec<u8> {
-        request.encode_to_vec()
-    }
     async fn insert(&self, batch: &Set) -> Result<()>;
     /// Flushes and merges everything, and returns the stored bytes.
     async fn merge(&self) -> Result<u64>;
-    /// Returns the lines or counts of a query. Its time range ends at `end`, in Unix seconds.
+    /// Returns the lines, ids or numbers of a query. Its time range ends at `end`, in Unix seconds.
     async fn ask(&self, shape: &Shape, end: u64) -> Result<Vec<String>>;
 }
 
 impl Server for Bonghwa {
     const NAME: &str = bonghwa::NAME;
 
-    async fn launch() -> Result<Self> {
+    async fn launch(_: &Data) -> Result<Self> {
         Bonghwa::start(SERVER).await
     }
 
@@ -62,7 +56,7 @@ impl Server for Bonghwa {
     }
 
     async fn insert(&self, batch: &Set) -> Result<()> {
-        self.send(batch, OTLP).await.map(drop)
+        self.send(batch, Dialect::Otlp(batch.signal)).await.map(drop)
     }
 
     async fn merge(&self) -> Result<u64> {
@@ -72,22 +66,15 @@ impl Server for Bonghwa {
     }
 
     async fn ask(&self, shape: &Shape, end: u64) -> Result<Vec<String>> {
-        let nanos = |seconds: u64| seconds * 1_000_000_000;
-        let path = match shape.returns {
-            Returns::Lines => format!("query_range?start={BASE_TIME}&end={}&limit=100&direction=backward", nanos(end)),
-            Returns::Counts => format!("query?time={}", nanos(end)),
-            Returns::Minutes => format!("query_range?start={}&end={}&step=60", nanos(START + 60), nanos(end)),
-        };
-        let query = shape.logql.replace("$all", ALL).replace("$range", &format!("{}s", end - START));
-        let request = self.http().get(self.url(&format!("loki/api/v1/{path}"))).query(&[("query", query)]);
-        let answer: Value = serde_json::from_str(&fetch(request.header("cache-control", "no-store")).await?)?;
-        let series = answer["data"]["result"].as_array().context("the answer has no result")?.iter();
-        let entries = series.flat_map(|one| one["values"].as_array().into_iter().flatten().chain(one.get("value")));
-        entries.map(|entry| string(entry, "/1")).collect()
+        match shape.returns {
+            Returns::Lines | Returns::Counts | Returns::Minutes => logs::ask(self, shape, end).await,
+            Returns::Trace | Returns::Traces | Returns::Steps(_) => traces::ask(self, shape, end).await,
+        }
     }
 }
 
-pub struct ClickHouse(Peer);
+/// The server, and the name of its table.
+pub struct ClickHouse(Peer, &'static str);
 
 impl ClickHouse {
     /// Returns the first column of the result.
@@ -98,10 +85,11 @@ impl ClickHouse {
 
 impl Server for ClickHouse {
     const NAME: &str = peers::clickhouse::NAME;
+    const TAKES_ROWS: bool = true;
 
-    async fn launch() -> Result<Self> {
-        let args = ["-c", include_str!("clickhouse.py"), "$data", "$port"];
-        Peer::start(Self::NAME, setup::clickhouse()?, &args).await.map(Self)
+    async fn launch(data: &Data) -> Result<Self> {
+        let args = ["-c", include_str!("clickhouse.py"), "$data", "$port", data.signal.table(), data.table];
+        Peer::start(Self::NAME, setup::clickhouse()?, &args).await.map(|peer| Self(peer, data.signal.table()))
     }
 
     async fn version(&self) -> Result<String> {
@@ -116,40 +104,15 @@ impl Server for ClickHouse {
         self.0.restart_cold().await
     }
 
-    /// Writes the format RowBinary, in the order of the table's columns.
-    fn encode(request: &ExportLogsServiceRequest) -> Vec<u8> {
-        fn text(value: &Option<AnyValue>) -> &str {
-            if let Some(AnyValue { value: Some(any_value::Value::StringValue(text)) }) = value { text } else { "" }
-        }
-        let mut out = Vec::new();
-        for pod in &request.resource_logs {
-            for record in &pod.scope_logs[0].log_records {
-                out.extend(record.time_unix_nano.to_le_bytes());
-                out.extend(record.observed_time_unix_nano.to_le_bytes());
-                out.extend(&record.trace_id);
-                out.extend(&record.span_id);
-                out.push(record.severity_number as u8);
-                let attributes = pod.resource.iter().flat_map(|pod| &pod.attributes).chain(&record.attributes);
-                // Most records lack the last of the seven attributes.
-                let attributes = attributes.map(|pair| text(&pair.value)).chain([""]).take(7);
-                for text in [&record.severity_text, text(&record.body)].into_iter().chain(attributes) {
-                    prost::encoding::encode_varint(text.len() as u64, &mut out);
-                    out.extend(text.as_bytes());
-                }
-            }
-        }
-        out
-    }
-
     async fn insert(&self, batch: &Set) -> Result<()> {
         let file = self.0.dir.path().join("rows");
         std::fs::write(&file, batch.requests.concat())?;
-        self.sql(&format!("INSERT INTO logs FROM INFILE '{}' FORMAT RowBinary", file.display())).await.map(drop)
+        self.sql(&format!("INSERT INTO {} FROM INFILE '{}' FORMAT RowBinary", self.1, file.display())).await.map(drop)
     }
 
     async fn merge(&self) -> Result<u64> {
-        self.sql("OPTIMIZE TABLE logs FINAL").await?;
-        let bytes = self.sql("SELECT sum(bytes_on_disk) FROM system.parts WHERE active AND table = 'logs'").await?;
+        self.sql(&format!("OPTIMIZE TABLE {} FINAL", self.1)).await?;
+        let bytes = self.sql("SELECT sum(bytes_on_disk) FROM system.parts WHERE active AND database = 'bench'").await?;
         Ok(bytes.concat().parse()?)
     }
 
@@ -163,7 +126,7 @@ pub struct VictoriaLogs(Peer);
 impl Server for VictoriaLogs {
     const NAME: &str = "VictoriaLogs";
 
-    async fn launch() -> Result<Self> {
+    async fn launch(_: &Data) -> Result<Self> {
         let args = [
             "-storageDataPath=$data",
             "-httpListenAddr=127.0.0.1:$port",
@@ -186,7 +149,8 @@ impl Server for VictoriaLogs {
     }
 
     async fn insert(&self, batch: &Set) -> Result<()> {
-        let target = Target { port: self.0.port, path: "/insert/opentelemetry/v1/logs", dialect: OTLP };
+        let target =
+            Target { port: self.0.port, path: "/insert/opentelemetry/v1/logs", dialect: Dialect::Otlp(batch.signal) };
         replay(&target, batch).await.map(drop)
     }
 
@@ -247,7 +211,7 @@ impl Peer {
     }
 }
 
-async fn fetch(request: RequestBuilder) -> Result<String> {
+pub async fn fetch(request: RequestBuilder) -> Result<String> {
     let answer = request.send().await?;
     let (status, text) = (answer.status(), answer.text().await?);
     ensure!(status.is_success(), "{status}: {:.300}", text.trim());
@@ -259,7 +223,7 @@ async fn column(request: RequestBuilder, pointer: &str) -> Result<Vec<String>> {
     fetch(request).await?.lines().map(|row| string(&serde_json::from_str(row)?, pointer)).collect()
 }
 
-fn string(row: &Value, pointer: &str) -> Result<String> {
+pub fn string(row: &Value, pointer: &str) -> Result<String> {
     let found = row.pointer(pointer).and_then(Value::as_str);
     found.map(str::to_owned).with_context(|| format!("{row} has no string at {pointer}"))
 }

@@ -1,38 +1,86 @@
-//! `bench logs`: searches and counts over 20 million log lines, beside ClickHouse and VictoriaLogs.
+//! `bench logs` and `bench traces`: searches and counts over 20 million records, beside ClickHouse and VictoriaLogs.
 //!
 //! One server runs at a time. It is restarted before each query, and its files are evicted from the page cache. The
 //! first answer gives the cold time, and the median of the next answers gives the warm time. The needles are also
-//! measured on a fresh server with a tenth of the lines.
+//! measured on a fresh server with a tenth of the records.
 
+pub mod logs;
 mod servers;
-mod shapes;
 mod tail;
+pub mod traces;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use bonghwa_benches::sets::{self, LANES, LINES_PER_REQUEST, Set};
+use bonghwa_benches::sets::{LANES, Set};
 use bonghwa_testkit::Signal;
-use bytes::Bytes;
 use serde::Serialize;
 
 use self::servers::{ClickHouse, Server, VictoriaLogs};
-use self::shapes::{ALL_LINES, NEEDLES, SCANS, Shape};
 use crate::bonghwa::Bonghwa;
 use crate::report::{self, Align, Spread, Table};
 use crate::{Options, process};
 
+/// The number of records in a request.
+const PER_REQUEST: usize = 1_000;
 /// How many requests are generated together. ClickHouse gets them in one `INSERT`.
 const BATCH: usize = 100;
+/// A cold query is repeated this often, or until its runs have taken `COLD_MS` together.
+const COLD_RUNS: usize = 5;
+const COLD_MS: f64 = 600.0;
 /// A warm query is repeated for this long, unless `--runs` is given.
 const WARM: Duration = Duration::from_secs(1);
+
+/// Bodies of requests, each with the time of its last record in Unix nanoseconds.
+type Requests = Box<dyn Iterator<Item = (Vec<u8>, u64)>>;
+
+/// The records and queries of one benchmark.
+pub struct Data {
+    signal: Signal,
+    unit: &'static str,
+    /// The columns and the engine of ClickHouse's table.
+    table: &'static str,
+    /// Generates ClickHouse's rows if the argument is true, and otherwise OTLP.
+    requests: fn(bool) -> Requests,
+    /// The numbers in the answer of this query add up to the number of records.
+    count: Shape,
+    needles: &'static [Shape],
+    scans: &'static [Shape],
+}
+
+#[derive(PartialEq)]
+pub enum Returns {
+    /// At most 100 lines with all their fields.
+    Lines,
+    /// Counts over the whole time range.
+    Counts,
+    /// A count for each minute.
+    Minutes,
+    /// The spans of one trace, with all their fields.
+    Trace,
+    /// At most 20 traces.
+    Traces,
+    /// A value for each minute. It is multiplied by this number and rounded.
+    Steps(f64),
+}
+
+pub struct Shape {
+    pub name: &'static str,
+    pub returns: Returns,
+    /// LogQL, TraceQL or a trace id.
+    pub own: &'static str,
+    /// It has no time filter, which would match all rows and only slow ClickHouse down. The first column is compared.
+    pub sql: &'static str,
+    /// Only for logs. Counts are named `n`.
+    pub logsql: &'static str,
+}
 
 /// The results of one server with one amount of data.
 #[derive(Serialize)]
 struct Measured {
     system: String,
-    lines: usize,
+    records: usize,
     /// Ingest, flush and merge.
     cpu_seconds: f64,
     /// Until the end of the merge, in bytes.
@@ -58,31 +106,34 @@ struct Bench {
 }
 
 /// Measures, prints the tables and writes the JSON.
-pub async fn run(options: &Options) -> Result<()> {
+pub async fn run(data: &Data, options: &Options) -> Result<()> {
     process::pin_sender()?;
     println!("{}; Bonghwa's settings: {}", report::machine(), report::settings());
     let mut bench = Bench::default();
-    for (requests, scans) in [(options.requests() * 2, &[][..]), (options.requests() * 20, SCANS)] {
-        let shapes: Vec<_> = NEEDLES.iter().chain(scans).filter(|shape| shape.name.contains(&options.query)).collect();
+    for (requests, scans) in [(options.requests() * 2, &[][..]), (options.requests() * 20, data.scans)] {
+        let shapes: Vec<_> =
+            data.needles.iter().chain(scans).filter(|shape| shape.name.contains(&options.query)).collect();
         if shapes.is_empty() {
             continue;
         }
         let first = bench.measured.len();
-        bench.add::<Bonghwa>(requests, &shapes, options).await;
+        bench.add::<Bonghwa>(data, requests, &shapes, options).await;
         if !options.no_peers {
-            bench.add::<ClickHouse>(requests, &shapes, options).await;
-            bench.add::<VictoriaLogs>(requests, &shapes, options).await;
+            bench.add::<ClickHouse>(data, requests, &shapes, options).await;
         }
-        println!("\n{} lines, warm times as medians\n", requests * LINES_PER_REQUEST);
-        print(&bench.measured[first..], &shapes);
+        if !options.no_peers && data.signal == Signal::Logs {
+            bench.add::<VictoriaLogs>(data, requests, &shapes, options).await;
+        }
+        println!("\n{} {}s, times as medians\n", requests * PER_REQUEST, data.unit);
+        print(data.unit, &bench.measured[first..], &shapes);
     }
-    if "tail".contains(&options.query) {
+    if data.signal == Signal::Logs && "tail".contains(&options.query) {
         bench.tail = bench.note("tail", tail::measure(if options.quick { 2 } else { 10 }).await);
     }
     for missing in &bench.missing {
         println!("not measured: {missing}");
     }
-    report::write(options, "logs", &bench)
+    report::write(options, data.signal.table(), &bench)
 }
 
 impl Bench {
@@ -91,15 +142,16 @@ impl Bench {
         result.map_err(|error| self.missing.push(format!("{what}: {error:#}"))).ok()
     }
 
-    async fn add<S: Server>(&mut self, requests: usize, shapes: &[&Shape], options: &Options) {
-        let (what, began) = (format!("{}, {} lines", S::NAME, requests * LINES_PER_REQUEST), Instant::now());
-        let Some((mut server, mut measured, end)) = self.note(&what, load::<S>(requests).await) else { return };
+    async fn add<S: Server>(&mut self, data: &Data, requests: usize, shapes: &[&Shape], options: &Options) {
+        let (what, began) = (format!("{}, {} {}s", S::NAME, requests * PER_REQUEST, data.unit), Instant::now());
+        let Some((mut server, mut measured, end)) = self.note(&what, load::<S>(data, requests).await) else { return };
         eprintln!("{what}: loaded in {:.0?}", began.elapsed());
-        let counted = server.ask(&ALL_LINES, end).await.and_then(|count| {
-            ensure!(count == [measured.lines.to_string()], "the server counts {count:?}");
+        let counted = server.ask(&data.count, end).await.and_then(|count| {
+            let count = count.iter().map(|count| count.parse::<usize>()).sum::<Result<usize, _>>()?;
+            ensure!(count == measured.records, "the server counts {count}");
             Ok(())
         });
-        self.note(&format!("{what}, {}", ALL_LINES.name), counted);
+        self.note(&format!("{what}, {}", data.count.name), counted);
         for shape in shapes {
             let timed = self.note(&format!("{what}, {}", shape.name), time(&mut server, shape, end, options).await);
             measured.queries.extend(timed.map(|timed| (shape.name, timed)));
@@ -108,25 +160,24 @@ impl Bench {
     }
 }
 
-fn set(requests: Vec<Bytes>) -> Set {
+fn set(signal: Signal, requests: Vec<bytes::Bytes>) -> Set {
     let lanes = LANES.min(requests.len());
-    Set { signal: Signal::Logs, items_per_request: LINES_PER_REQUEST as u64, requests, lanes }
+    Set { signal, items_per_request: PER_REQUEST as u64, requests, lanes }
 }
 
-/// Starts a server and fills it. Also returns the first whole minute after the last line, in Unix seconds.
-async fn load<S: Server>(requests: usize) -> Result<(S, Measured, u64)> {
-    let server = S::launch().await?;
+/// Starts a server and fills it. Also returns the first whole minute after the last record, in Unix seconds.
+async fn load<S: Server>(data: &Data, requests: usize) -> Result<(S, Measured, u64)> {
+    let (server, signal, generate) = (S::launch(data).await?, data.signal, data.requests);
     let before = server.usage()?.cpu;
     let (sender, mut batches) = tokio::sync::mpsc::channel(1);
     let generator = tokio::task::spawn_blocking(move || {
         let mut last = 0;
-        let mut bodies = sets::searchable_logs().map(|request| {
-            let records = request.resource_logs.iter().flat_map(|pod| pod.scope_logs[0].log_records.last());
-            last = records.map(|record| record.time_unix_nano).fold(last, u64::max);
-            S::encode(&request).into()
+        let mut bodies = generate(S::TAKES_ROWS).map(|(body, time)| {
+            last = last.max(time);
+            body.into()
         });
         for _ in 0..requests / BATCH {
-            sender.blocking_send(set(bodies.by_ref().take(BATCH).collect()))?;
+            sender.blocking_send(set(signal, bodies.by_ref().take(BATCH).collect()))?;
         }
         drop(bodies);
         anyhow::Ok((last / 60_000_000_000 + 1) * 60)
@@ -137,7 +188,7 @@ async fn load<S: Server>(requests: usize) -> Result<(S, Measured, u64)> {
     let (stored_bytes, usage) = (server.merge().await?, server.usage()?);
     let measured = Measured {
         system: format!("{} {}", S::NAME, server.version().await?),
-        lines: requests * LINES_PER_REQUEST,
+        records: requests * PER_REQUEST,
         cpu_seconds: (usage.cpu - before).as_secs_f64(),
         peak_memory: usage.peak,
         stored_bytes,
@@ -146,27 +197,32 @@ async fn load<S: Server>(requests: usize) -> Result<(S, Measured, u64)> {
     Ok((server, measured, generator.await??))
 }
 
-async fn time(server: &mut impl Server, shape: &Shape, end: u64, options: &Options) -> Result<Timed> {
-    server.restart_cold().await?;
-    let ask = async || {
+async fn time<S: Server>(server: &mut S, shape: &Shape, end: u64, options: &Options) -> Result<Timed> {
+    let ask = async |server: &S| {
         let began = Instant::now();
         let mut answer = server.ask(shape, end).await?;
         let ms = began.elapsed().as_secs_f64() * 1e3;
         answer.sort();
         anyhow::Ok((ms, answer))
     };
-    let (cold_ms, answer) = ask().await?;
+    let (mut cold, mut answer) = (Vec::new(), Vec::new());
+    while cold.len() < COLD_RUNS && cold.iter().sum::<f64>() < COLD_MS {
+        server.restart_cold().await?;
+        let (ms, found) = ask(server).await?;
+        cold.push(ms);
+        answer = found;
+    }
     ensure!(!answer.is_empty(), "the answer is empty");
     let (mut warm, began) = (Vec::new(), Instant::now());
     while warm.len() < options.runs(1) || (options.runs.is_none() && !options.quick && began.elapsed() < WARM) {
-        let (ms, again) = ask().await?;
+        let (ms, again) = ask(server).await?;
         ensure!(again == answer, "a warm answer differs from the cold answer");
         warm.push(ms);
     }
-    Ok(Timed { cold_ms, warm_ms: Spread::of(warm), peak_memory: server.usage()?.peak, answer })
+    Ok(Timed { cold_ms: Spread::of(cold).median, warm_ms: Spread::of(warm), peak_memory: server.usage()?.peak, answer })
 }
 
-fn print(all: &[Measured], shapes: &[&Shape]) {
+fn print(unit: &str, all: &[Measured], shapes: &[&Shape]) {
     let mut header = vec![("", Align::Left)];
     header.extend(all.iter().map(|measured| (measured.system.as_str(), Align::Right)));
     let mut table = Table::new(&header);
@@ -175,10 +231,10 @@ fn print(all: &[Measured], shapes: &[&Shape]) {
         table.row([name.to_owned()].into_iter().chain(cells));
     };
     let mb = |bytes| format!("{:.0}", report::mb(bytes));
-    row("lines per CPU-second, with merging", &|m| Some(report::rate(m.lines as f64 / m.cpu_seconds)));
+    row(&format!("{unit}s per CPU-second, with merging"), &|m| Some(report::rate(m.records as f64 / m.cpu_seconds)));
     row("peak memory of ingest, MB", &|m| Some(mb(m.peak_memory)));
     row("peak memory of queries, MB", &|m| m.queries.values().map(|timed| timed.peak_memory).max().map(mb));
-    row("bytes per line", &|m| Some(format!("{:.1}", m.stored_bytes as f64 / m.lines as f64)));
+    row(&format!("bytes per {unit}"), &|m| Some(format!("{:.1}", m.stored_bytes as f64 / m.records as f64)));
     row("", &|_| Some("cold ms  warm ms".into()));
     for shape in shapes {
         let first = all.iter().find_map(|measured| measured.queries.get(shape.name));
