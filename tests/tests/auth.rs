@@ -111,6 +111,11 @@ fn probes() -> Vec<Probe> {
     // Who is let in is told that this is no JSON.
     probes.extend(REMOTE_WRITE.map(|route| probe(route, Method::POST, route, "{}", 415)));
     probes.push(probe("/loki/api/v1/push", Method::POST, "/loki/api/v1/push", r#"{"streams":[]}"#, 204));
+    probes.push(probe("/api/traces", Method::POST, "/api/traces", "", 415));
+    probes.push(probe("/api/v2/spans", Method::POST, "/api/v2/spans", "[]", 202));
+    for route in ["/api/overrides", "/tempo/api/overrides"] {
+        probes.extend([get(route, route, 200), probe(route, Method::POST, route, "{}", 405)]);
+    }
     for (prefix, route) in
         ["/loki/api/v1", "/loki/api/v1/loki/api/v1"].iter().flat_map(|p| LOKI.split(' ').map(move |r| (p, r)))
     {
@@ -218,8 +223,9 @@ const PROMETHEUS: &[(&str, &str, Method, u16)] = &[
 const REMOTE_WRITE: [&str; 4] =
     ["/api/v1/write", "/api/v1/push", "/prometheus/api/v1/write", "/prometheus/api/v1/push"];
 
-/// OTLP's calls over gRPC.
-const CALLS: [&str; 3] = [
+/// The calls over gRPC.
+const CALLS: [&str; 4] = [
+    "/jaeger.api_v2.CollectorService/PostSpans",
     "/opentelemetry.proto.collector.logs.v1.LogsService/Export",
     "/opentelemetry.proto.collector.metrics.v1.MetricsService/Export",
     "/opentelemetry.proto.collector.trace.v1.TraceService/Export",
@@ -285,6 +291,9 @@ impl Table {
         for caller in CALLERS {
             let mut cell: Vec<String> = vec![];
             for tenants in TENANTS {
+                // Overrides belong to one tenant, even for a caller who may read several.
+                let good =
+                    if what.ends_with("/overrides") && (good, tenants) == (200, Some("a|b")) { 400 } else { good };
                 let expected = refusal(caller, needs, tenants).map_or(good, &status_of);
                 let found = ask(&caller.headers(tenants)).await?;
                 if found != expected {

@@ -11,6 +11,7 @@ mod limits;
 mod listen;
 mod membership;
 mod node;
+mod overrides;
 mod pages;
 mod peer;
 mod prometheus;

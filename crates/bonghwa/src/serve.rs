@@ -30,7 +30,7 @@ use crate::listen::{Listeners, for_browsers, without_silent};
 use crate::membership::{self, Member};
 use crate::node::{self, Node, PeerServices};
 use crate::peer::PeerService;
-use crate::{limits, pages, prometheus, selfotel};
+use crate::{limits, overrides, pages, prometheus, selfotel};
 
 /// How long requests under way may take after a signal.
 const DRAIN: Duration = Duration::from_secs(10);
@@ -108,6 +108,7 @@ pub async fn serve(config: Config) -> Result<()> {
     let mut router = pages::router(node.clone(), &config).fallback(not_found);
     router = router.merge(prometheus::router(node.clone(), &config));
     router = router.merge(limits::router(node.clone(), config.limits.clone()));
+    router = router.merge(overrides::router(node.view.clone(), &config));
     if let Some(receiver) = &node.receiver {
         router = router.merge(bonghwa_distributor::http::router(receiver.clone()));
     }

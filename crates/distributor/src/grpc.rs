@@ -1,4 +1,4 @@
-//! OTLP over gRPC: the three `Export` calls.
+//! Writes over gRPC: OTLP's three `Export` calls, and Jaeger's `PostSpans`.
 //!
 //! A unary call is one length-prefixed message in a body, so this reads it like an
 //! HTTP request: the message goes to the decoder as bytes, and the limits on
@@ -29,7 +29,7 @@ use crate::receive::{Message, Outcome, ReceiveError, Receiver, Request};
 /// The size of gRPC's message prefix in bytes. The prefix holds a compression flag and the message length.
 pub(crate) const PREFIX: usize = 5;
 
-/// Returns the routes of the collector's three services.
+/// Returns the routes of OTLP's three services and of Jaeger's collector.
 pub fn router(receiver: Arc<Receiver>) -> Router {
     let mut router = Router::new();
     for (signal, service) in [
@@ -38,11 +38,14 @@ pub fn router(receiver: Arc<Receiver>) -> Router {
         (Signal::Traces, "trace.v1.TraceService"),
     ] {
         let handler = move |State(receiver): State<Arc<Receiver>>, headers: HeaderMap, body: Body| async move {
-            export(&receiver, signal, headers, body).await
+            respond(signal, "grpc", receive(&receiver, signal, Message::Otlp(Format::Protobuf), headers, body).await)
         };
         router = router.route(&format!("/opentelemetry.proto.collector.{service}/Export"), post(handler));
     }
-    router.fallback(unimplemented).with_state(receiver)
+    router
+        .route("/jaeger.api_v2.CollectorService/PostSpans", post(post_spans))
+        .fallback(unimplemented)
+        .with_state(receiver)
 }
 
 async fn unimplemented(uri: http::Uri) -> Response {
@@ -51,7 +54,7 @@ async fn unimplemented(uri: http::Uri) -> Response {
 
 /// Returns the error message for an unknown path.
 pub fn not_served(path: &str) -> String {
-    format!("{path} is not served here: this port takes OTLP's Export calls for logs, metrics and traces")
+    format!("{path} is not served here: this port takes OTLP's Export calls and Jaeger's PostSpans")
 }
 
 /// Builds the gRPC error response for a call that is refused before its body is read.
@@ -73,7 +76,7 @@ pub(crate) fn unframe(body: &Bytes) -> Result<(&[u8], bool), ReceiveError> {
     };
     let len = u32::from_be_bytes([prefix[1], prefix[2], prefix[3], prefix[4]]) as usize;
     if message.len() != len {
-        return error(format!("has {} bytes, its prefix says {len}: Export takes exactly one message", message.len()));
+        return error(format!("has {} bytes, its prefix says {len}: send exactly one message", message.len()));
     }
     match prefix[0] {
         0 => Ok((message, false)),
@@ -106,23 +109,37 @@ fn code(error: &ReceiveError, status: StatusCode) -> Code {
     }
 }
 
-async fn export(receiver: &Receiver, signal: Signal, headers: HeaderMap, body: Body) -> Response {
-    let answer = async {
-        let tenant = tenant(&headers).map_err(|e| (Code::InvalidArgument, None, e.to_string()))?;
-        let encoding = headers.get("grpc-encoding").and_then(|v| v.to_str().ok()).unwrap_or_default();
-        let encoding = Encoding::parse(encoding).map_err(|e| (Code::Unimplemented, None, e.to_string()))?;
-        let (message, key) = (Message::Otlp(Format::Protobuf), request_key(&headers));
-        let request = Request { signal, tenant, message, encoding, body, content_length: None, framed: true, key };
-        receiver.receive(request).await.map_err(|error| {
-            let (status, retry_after, message) = describe(&error);
-            (code(&error, status), retry_after, message)
-        })
-    };
-    let (status, response) = match answer.await {
+/// The result of a call. An error has a code, the delay before a retry, and a message.
+type Answer = Result<Outcome, (Code, Option<Duration>, String)>;
+
+/// Jaeger's response has no fields. If some spans are invalid, the valid ones are stored and the call fails.
+async fn post_spans(State(receiver): State<Arc<Receiver>>, headers: HeaderMap, body: Body) -> Response {
+    let answer = receive(&receiver, Signal::Traces, Message::JaegerProtobuf, headers, body).await;
+    let answer = answer.and_then(|outcome| match outcome.rejected {
+        0 => Ok(Outcome::default()),
+        _ => Err((Code::InvalidArgument, None, outcome.message)),
+    });
+    respond(Signal::Traces, "jaeger_grpc", answer)
+}
+
+async fn receive(receiver: &Receiver, signal: Signal, message: Message, headers: HeaderMap, body: Body) -> Answer {
+    let tenant = tenant(&headers).map_err(|e| (Code::InvalidArgument, None, e.to_string()))?;
+    let encoding = headers.get("grpc-encoding").and_then(|v| v.to_str().ok()).unwrap_or_default();
+    let encoding = Encoding::parse(encoding).map_err(|e| (Code::Unimplemented, None, e.to_string()))?;
+    let key = request_key(&headers);
+    let request = Request { signal, tenant, message, encoding, body, content_length: None, framed: true, key };
+    receiver.receive(request).await.map_err(|error| {
+        let (status, retry_after, message) = describe(&error);
+        (code(&error, status), retry_after, message)
+    })
+}
+
+fn respond(signal: Signal, protocol: &str, answer: Answer) -> Response {
+    let (status, response) = match answer {
         Ok(outcome) => ("0".to_owned(), success(signal, &outcome)),
         Err((code, retry_after, message)) => ((code as u8).to_string(), failure(code, retry_after, &message)),
     };
-    metrics::REQUESTS.with_label_values(&[signal.as_str(), "grpc", &status]).inc();
+    metrics::REQUESTS.with_label_values(&[signal.as_str(), protocol, &status]).inc();
     response
 }
 

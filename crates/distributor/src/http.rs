@@ -17,11 +17,12 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 
 use crate::body::BodyError;
+use crate::jaeger_zipkin;
 use crate::metrics;
 use crate::receive::{Message, Outcome, ReceiveError, Receiver, Request};
 use crate::remote_write;
 
-/// Returns the routes: `/v1/...`, `/otlp/v1/...`, and Mimir's `/api/v1/otlp/v1/metrics`; remote write; Loki's push.
+/// Returns the routes of OTLP, remote write, Loki's push, Jaeger and Zipkin.
 pub fn router(receiver: Arc<Receiver>) -> Router {
     let mut router = Router::new();
     for signal in Signal::ALL {
@@ -34,12 +35,15 @@ pub fn router(receiver: Arc<Receiver>) -> Router {
             router = router.route("/api/v1/otlp/v1/metrics", post(handler));
         }
     }
-    let router = router.route("/loki/api/v1/push", post(crate::loki::push));
+    let router = router
+        .route("/loki/api/v1/push", post(crate::loki::push))
+        .route("/api/traces", post(jaeger_zipkin::jaeger))
+        .route("/api/v2/spans", post(jaeger_zipkin::zipkin));
     router.with_state(receiver.clone()).merge(remote_write::router(receiver))
 }
 
 /// Reads the tenant from the request's headers.
-pub(crate) fn tenant(headers: &HeaderMap) -> Result<TenantId, TenantError> {
+pub fn tenant(headers: &HeaderMap) -> Result<TenantId, TenantError> {
     match headers.get("x-scope-orgid") {
         None => Ok(TenantId::default_tenant()),
         Some(value) => TenantSet::parse(&String::from_utf8_lossy(value.as_bytes()))?.only().cloned(),
@@ -53,10 +57,10 @@ pub(crate) fn request_key(headers: &HeaderMap) -> Option<Bytes> {
 
 /// Returns the response to a request that is refused before its body is read, in the request's format.
 pub fn refuse(headers: &HeaderMap, status: StatusCode, message: &str) -> Response {
-    if remote_write::is_sender(headers) {
+    let content_type = headers.get(header::CONTENT_TYPE).and_then(|v| v.to_str().ok()).unwrap_or_default();
+    if remote_write::is_sender(headers) || bonghwa_wire::jaeger::is_thrift(content_type) {
         return remote_write::failure(status, None, message);
     }
-    let content_type = headers.get(header::CONTENT_TYPE).and_then(|v| v.to_str().ok()).unwrap_or_default();
     failure(Format::parse(content_type).unwrap_or(Format::Protobuf), status, None, message)
 }
 

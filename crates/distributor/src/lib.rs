@@ -1,4 +1,4 @@
-//! The distributor: receives OTLP and Prometheus' remote write, checks limits, splits by tenant and service,
+//! The distributor: receives OTLP and the other write protocols, checks limits, splits by tenant and service,
 //! sends to the partitions' leaders, and acks when they acked.
 //!
 //! The write path: [`http::router`] (with `remote_write`) or [`grpc::router`] -> `receive::Receiver::receive` -> `limits::Limits::admit` -> `wire::decode` -> `route::Router::split` ->
@@ -10,6 +10,7 @@ mod counting;
 mod derived;
 pub mod grpc;
 pub mod http;
+mod jaeger_zipkin;
 mod limits;
 mod local;
 mod log_fields;
@@ -22,6 +23,8 @@ mod replicas;
 mod route;
 mod service_graph;
 
+pub use bonghwa_wire::service_graph::BUCKET_MILLIS as EDGE_BUCKET_MILLIS;
+pub use bonghwa_wire::span_metrics::BUCKET_MILLIS as OPERATION_BUCKET_MILLIS;
 pub use counting::CountingOptions;
 pub use derived::{EDGE_SERIES, OPERATION_SERIES};
 pub use limits::{NAMED_TENANT, TenantLimits};

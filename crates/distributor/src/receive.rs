@@ -102,6 +102,11 @@ impl MaxAge {
     pub fn new(of: impl Fn(&TenantId, Signal) -> Option<i64> + Send + Sync + 'static) -> Self {
         MaxAge(Arc::new(of))
     }
+
+    /// Returns the maximum age of a tenant's records.
+    pub fn of(&self, tenant: &TenantId, signal: Signal) -> Option<i64> {
+        self.0(tenant, signal)
+    }
 }
 
 impl Default for MaxAge {
@@ -140,6 +145,12 @@ pub(crate) enum Message {
     RemoteWrite(Version),
     /// Loki's log streams.
     Loki(Format),
+    /// Jaeger's spans in protobuf.
+    JaegerProtobuf,
+    /// Jaeger's spans in Thrift.
+    JaegerThrift,
+    /// Zipkin's spans.
+    Zipkin(Format),
 }
 
 impl Message {
@@ -148,6 +159,9 @@ impl Message {
         let decoded = match self {
             Message::Otlp(format) => bonghwa_wire::decode_as(format, signal, bytes, options)?,
             Message::Loki(format) => bonghwa_wire::loki::decode(format, bytes, options)?,
+            Message::JaegerProtobuf => bonghwa_wire::jaeger::decode_protobuf(bytes, options)?,
+            Message::JaegerThrift => bonghwa_wire::jaeger::decode_thrift(bytes, options)?,
+            Message::Zipkin(format) => bonghwa_wire::zipkin::decode(format, bytes, options)?,
             Message::RemoteWrite(version) => return remote_write::decode(version, bytes, options),
         };
         Ok(Received { decoded, written: Written::default(), metadata: Vec::new(), replica: None })
@@ -268,7 +282,7 @@ impl Receiver {
                 .with_label_values(&[&self.labels.of(&tenant), signal.as_str()])
                 .inc_by(message.len() as u64);
             let replicas = rates.accept_ha_samples.then(|| self.options.replicas.labels.clone());
-            let (now_ns, max_age_ns) = (seam::unix_nanos(), (self.options.max_age.0)(&tenant, signal));
+            let (now_ns, max_age_ns) = (seam::unix_nanos(), self.options.max_age.of(&tenant, signal));
             let labels = limits::of_labels(&rates, self.options.decode.labels);
             let options = DecodeOptions { now_ns, max_age_ns, replicas, labels, ..self.options.decode.clone() };
             let name = request_name(&tenant, signal, key.as_deref().unwrap_or(&message));

@@ -26,6 +26,12 @@ pub enum WireError {
         r#"{0}: send {{"streams": [{{"stream": {{"name": "value"}}, "values": [["Unix nanoseconds", "line"]]}}]}}"#
     )]
     Push(String),
+    /// The body is not a batch of Jaeger's spans.
+    #[error("{0}: send one Jaeger batch in Thrift's binary protocol")]
+    Thrift(String),
+    /// The text is not a list of Zipkin's spans.
+    #[error("{0}: send a JSON array of Zipkin v2 spans, or set Content-Type to application/x-protobuf")]
+    Zipkin(String),
     /// The request exceeds a size limit.
     #[error("{what} is over the limit of {limit}: send smaller batches, or raise {setting}")]
     TooLarge {
@@ -56,6 +62,9 @@ pub enum WireError {
          or proto=io.prometheus.write.v2.Request"
     )]
     UnsupportedMessage(String),
+    /// The Content-Type of a request to Jaeger's path is not Thrift.
+    #[error("Content-Type {0:?} is not supported: use application/x-thrift, or send OTLP to /v1/traces")]
+    NotThrift(String),
 }
 
 /// The gRPC status codes for rejected requests.
@@ -77,11 +86,14 @@ impl WireError {
             WireError::Malformed { .. }
             | WireError::Json { .. }
             | WireError::Push(_)
+            | WireError::Thrift(_)
+            | WireError::Zipkin(_)
             | WireError::Compression { .. } => 400,
             WireError::TooLarge { .. } => 413,
             WireError::UnsupportedEncoding(_)
             | WireError::UnsupportedMediaType(_)
-            | WireError::UnsupportedMessage(_) => 415,
+            | WireError::UnsupportedMessage(_)
+            | WireError::NotThrift(_) => 415,
         }
     }
 
@@ -91,11 +103,14 @@ impl WireError {
             WireError::Malformed { .. }
             | WireError::Json { .. }
             | WireError::Push(_)
+            | WireError::Thrift(_)
+            | WireError::Zipkin(_)
             | WireError::Compression { .. } => GrpcCode::InvalidArgument,
             WireError::TooLarge { .. } => GrpcCode::ResourceExhausted,
             WireError::UnsupportedEncoding(_)
             | WireError::UnsupportedMediaType(_)
-            | WireError::UnsupportedMessage(_) => GrpcCode::Unimplemented,
+            | WireError::UnsupportedMessage(_)
+            | WireError::NotThrift(_) => GrpcCode::Unimplemented,
         }
     }
 
@@ -103,11 +118,14 @@ impl WireError {
     pub fn reason(&self) -> &'static str {
         match self {
             WireError::Malformed { .. } => "malformed_protobuf",
-            WireError::Json { .. } | WireError::Push(_) => "malformed_json",
+            WireError::Json { .. } | WireError::Push(_) | WireError::Zipkin(_) => "malformed_json",
+            WireError::Thrift(_) => "malformed_thrift",
             WireError::TooLarge { .. } => "too_large",
             WireError::Compression { .. } => "malformed_compression",
             WireError::UnsupportedEncoding(_) => "unsupported_encoding",
-            WireError::UnsupportedMediaType(_) | WireError::UnsupportedMessage(_) => "unsupported_media_type",
+            WireError::UnsupportedMediaType(_) | WireError::UnsupportedMessage(_) | WireError::NotThrift(_) => {
+                "unsupported_media_type"
+            }
         }
     }
 }

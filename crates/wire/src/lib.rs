@@ -3,6 +3,7 @@
 //! Pure: no I/O, no clock, no async. A request goes through [`compress::decompress`], then [`decode`] (protobuf) or
 //! [`decode_json`], and ends as a [`Decoded`]: the batch of valid records, with a count and a message for the rejected
 //! ones. A request that is invalid as a whole is a [`WireError`]. Remote write has [`remote_write::decode`].
+//! [`loki`], [`jaeger`] and [`zipkin`] translate their requests to OTLP first.
 //!
 //! Protobuf is decoded directly into the columns, because message structs would cost four times as much. Unknown fields
 //! are skipped. If a non-repeated field appears twice, the last value wins.
@@ -12,6 +13,7 @@ mod content;
 mod cursor;
 mod decoded;
 mod distributions;
+mod encode;
 mod envelope;
 mod error;
 mod exemplars;
@@ -20,21 +22,25 @@ mod json;
 mod logs;
 mod metrics;
 mod options;
+mod raw_json;
 mod resource;
 mod rows;
 mod schema;
 mod series;
 mod surrogates;
 mod traces;
+mod translate;
 
 pub mod compress;
 pub mod derived;
 pub mod heartbeat;
+pub mod jaeger;
 pub mod loki;
 pub mod remote_write;
 pub mod response;
 pub mod service_graph;
 pub mod span_metrics;
+pub mod zipkin;
 
 pub use content::Format;
 pub use decoded::{Decoded, Reason, Rejection};

@@ -29,6 +29,8 @@ pub const LATENCY: &str = "traces_spanmetrics_latency";
 /// The metric that sums the sizes of spans, in bytes.
 pub const SIZE: &str = "traces_spanmetrics_size_total";
 
+/// The upper bounds of the duration buckets in milliseconds, without `+Inf`.
+pub const BUCKET_MILLIS: &[u64] = BOUNDS.millis;
 const BUCKETS: usize = 15;
 const BOUNDS: Bounds<BUCKETS> = Bounds {
     millis: &[2, 4, 8, 16, 32, 64, 128, 256, 512, 1024, 2048, 4096, 8192, 16384],

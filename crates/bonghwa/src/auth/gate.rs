@@ -76,7 +76,9 @@ impl Gate {
     fn of_one_team(&self, needs: Needs, request: &Request) -> Option<HeaderValue> {
         // PromQL and LogQL label each series with its tenant if they read several, so they get only those with their data.
         let signals = match request.uri().path() {
-            path if path.starts_with("/loki/") => &[Signal::Logs][..],
+            // All writes go to the default tenant, so only its overrides apply.
+            "/api/overrides" | "/tempo/api/overrides" => &[][..],
+            path if path.starts_with("/loki/") => &[Signal::Logs],
             path if ["/api/search", "/api/v2/search", "/api/metrics/", "/jaeger/api/"]
                 .iter()
                 .any(|api| path.contains(api)) =>

@@ -33,7 +33,7 @@ pub fn check(decoded: Result<Decoded, WireError>) {
     };
     assert_eq!(decoded.rejected, decoded.reasons.iter().map(|r| r.count).sum::<u64>());
     let as_it_came = decoded.rejected == 0 && decoded.cut_values == 0 && decoded.dropped_ids == 0;
-    assert_eq!(decoded.message().is_empty(), as_it_came);
+    assert_eq!(decoded.message().is_empty(), as_it_came && decoded.in_1970() == 0);
     let common = decoded.batch.common();
     assert_eq!(common.groups.last().map_or(0, |g| g.end) as usize, decoded.batch.rows());
     let text = |r: Ref| assert!(std::str::from_utf8(common.arena.bytes(r)).is_ok());
@@ -53,7 +53,7 @@ pub fn check(decoded: Result<Decoded, WireError>) {
             b.events.iter().chain(&b.links).for_each(|r| json(*r));
             assert!(b.trace_id.iter().all(|id| *id != [0; 16]));
         }
-        Batch::Metrics(b) => b.buckets.iter().chain(&b.exemplars).for_each(|r| json(*r)),
+        Batch::Metrics(b) => b.buckets.iter().chain(b.exemplars.iter()).for_each(|r| json(*r)),
     }
     for row in 0..decoded.batch.rows() {
         let attributes = decoded.batch.attributes();

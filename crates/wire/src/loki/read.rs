@@ -1,10 +1,8 @@
 //! Reads the streams and log entries of a Loki push request, in protobuf or JSON.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
-use serde::de::{SeqAccess, Visitor};
-use serde::{Deserialize, Deserializer};
+use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::record::Entry;
@@ -12,6 +10,7 @@ use super::request::Request;
 use super::{Pairs, labels};
 use crate::cursor::Cursor;
 use crate::fault::{Fault, Result};
+use crate::raw_json::items;
 use crate::schema::{Field, Kind, Message, messages};
 use crate::{Reason, WireError};
 
@@ -134,14 +133,14 @@ pub(super) fn json(body: &[u8], request: &mut Request<'_>) -> std::result::Resul
     let body = crate::surrogates::mended(body);
     let text = String::from_utf8_lossy(&body);
     let read = serde_json::from_str(&text).and_then(|Push { streams }| {
-        items(streams, &mut |stream| {
+        items(streams, |stream| {
             let Stream { stream, values } = serde_json::from_str(stream.get())?;
             request.stream(json_pairs(stream));
-            items(values, &mut |value| {
+            items(values, |value| {
                 request.entry(json_entry(value));
                 Ok(())
-            })
-        })
+            })?
+        })?
     });
     read.map_err(|error| WireError::Push(format!("{:.200}", error.to_string())))
 }
@@ -167,26 +166,4 @@ fn json_pairs(object: Option<&RawValue>) -> std::result::Result<Pairs, String> {
         let as_text = |value: &RawValue| serde_json::from_str(value.get()).unwrap_or_else(|_| value.get().to_owned());
         Some(object.into_iter().map(|(name, value)| (name, as_text(value))).collect())
     })
-}
-
-type Visit<'v, 'a> = &'v mut dyn FnMut(&'a RawValue) -> serde_json::Result<()>;
-
-/// Visits the items of a JSON array one at a time, without collecting them in memory.
-fn items<'a>(array: &'a RawValue, visit: Visit<'_, 'a>) -> serde_json::Result<()> {
-    struct Items<'v, 'a>(Visit<'v, 'a>);
-    impl<'a> Visitor<'a> for Items<'_, 'a> {
-        type Value = ();
-
-        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-            f.write_str("an array")
-        }
-
-        fn visit_seq<S: SeqAccess<'a>>(self, mut items: S) -> std::result::Result<(), S::Error> {
-            while let Some(item) = items.next_element()? {
-                self.0(item).map_err(serde::de::Error::custom)?;
-            }
-            Ok(())
-        }
-    }
-    serde_json::Deserializer::from_str(array.get()).deserialize_seq(Items(visit))
 }

@@ -3,8 +3,9 @@
 use bonghwa_model::Signal;
 
 use super::Pairs;
-use super::record::{Entry, Sender, Stream, bytes};
+use super::record::{Entry, Sender, Stream};
 use crate::decoded::Tally;
+use crate::encode::bytes;
 use crate::fault::Fault;
 use crate::schema::{logs_request, resource_logs, scope_logs};
 use crate::{DecodeOptions, Decoded, Reason, WireError};

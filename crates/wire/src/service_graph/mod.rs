@@ -40,6 +40,8 @@ pub const UNPAIRED: &str = "traces_service_graph_unpaired_spans_total";
 /// The metric that counts spans that were dropped before pairing, for example because the buffer was full.
 pub const DROPPED: &str = "traces_service_graph_dropped_spans_total";
 
+/// The upper bounds of the duration buckets in milliseconds, without `+Inf`.
+pub const BUCKET_MILLIS: &[u64] = BOUNDS.millis;
 const BUCKETS: usize = 9;
 const BOUNDS: Bounds<BUCKETS> = Bounds {
     millis: &[100, 200, 400, 800, 1600, 3200, 6400, 12800],
