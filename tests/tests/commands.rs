@@ -1,4 +1,6 @@
-//! The commands about metrics: `query promql` and `check metrics`.
+//! The commands about metrics: `query promql`, `check metrics` and `import prometheus`.
+
+mod moving_in;
 
 use std::io::Write as _;
 use std::process::{Command, Stdio};

@@ -21,7 +21,7 @@ const LAYERS: [&[&str]; 9] = [
     &["promql", "logql", "traceql", "block", "wire", "ring"],
     &["gotemplate"],
     &["timeseries"],
-    &["protocol", "promconfig"],
+    &["protocol", "promconfig", "tsdb"],
     &["model", "seam"],
 ];
 

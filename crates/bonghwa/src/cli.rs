@@ -33,6 +33,9 @@ enum Command {
     Tail(commands::logql::TailArgs),
     /// Show a trace as a waterfall, with its critical path.
     Trace(commands::trace::TraceArgs),
+    /// Import history from another system into a running server.
+    #[command(subcommand)]
+    Import(commands::import::ImportCommand),
     /// Inspect or verify blocks, the Parquet files that hold the data.
     #[command(subcommand)]
     Block(BlockCommand),
@@ -254,6 +257,7 @@ pub fn run(cli: Cli) -> Result<()> {
         Command::Query(command) => runtime()?.block_on(commands::query::run(command)),
         Command::Tail(args) => runtime()?.block_on(commands::logql::tail(args)),
         Command::Trace(args) => runtime()?.block_on(commands::trace::run(args)),
+        Command::Import(command) => runtime()?.block_on(commands::import::run(command)),
         Command::Check(command) => match commands::check::run(&command)? {
             0 => Ok(()),
             code => std::process::exit(code.into()),

@@ -40,16 +40,21 @@ impl Address {
         format!("{scheme}{}{path}", self.address.trim_end_matches('/'))
     }
 
-    /// Sends a request. An unsuccessful response becomes an error with the server's message.
-    pub async fn send(&self, request: RequestBuilder) -> Result<Response> {
+    /// Adds the tenant and the token to a request.
+    pub fn identify(&self, request: RequestBuilder) -> RequestBuilder {
         let request = match &self.tenant {
             Some(tenant) => request.header("x-scope-orgid", tenant),
             None => request,
         };
-        let request = match &self.token {
+        match &self.token {
             Some(token) => request.bearer_auth(token),
             None => request,
-        };
+        }
+    }
+
+    /// Sends a request. An unsuccessful response becomes an error with the server's message.
+    pub async fn send(&self, request: RequestBuilder) -> Result<Response> {
+        let request = self.identify(request);
         let response = request.send().await.with_context(|| format!("no server answers at {}", self.address))?;
         let status = response.status();
         if status.is_success() || status == reqwest::StatusCode::SWITCHING_PROTOCOLS {
