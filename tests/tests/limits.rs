@@ -23,7 +23,8 @@ async fn count(server: &Server, tenant: &str, name: &str) -> Result<String> {
 async fn new_series_beyond_the_limit_are_rejected_and_known_ones_go_on() -> Result<()> {
     let limits = [("BONGHWA_LIMITS__NAMED__METRICS_ACTIVE_SERIES", "100")];
     let mut server = Server::start_with(Store::Local, &limits).await?;
-    let (status, said) = write(&server, Some("shop"), numbered(0..120)).await?;
+    let first = numbered(0..120);
+    let (status, said) = write(&server, Some("shop"), first.clone()).await?;
     let told = ["20 of 120 data points", "tenant shop has 100 active series", "limits.metrics_active_series"];
     ensure!(status == 400 && told.iter().all(|word| said.contains(word)), "{status} {said}");
     ensure!(count(&server, "shop", "m").await? == "100");
@@ -45,6 +46,11 @@ async fn new_series_beyond_the_limit_are_rejected_and_known_ones_go_on() -> Resu
     let (status, said) = write(&server, Some("shop"), numbered(100..120)).await?;
     ensure!(status == 400 && said.contains("10 of 20 data points"), "{status} {said}");
     ensure!(count(&server, "shop", "m").await? == "110");
+
+    // The first request is repeated byte for byte. Its rejected samples must not be dropped as duplicates.
+    let raised = server.http().put(server.url("/admin/limits/shop")).body(r#"{"metrics_active_series": 120}"#);
+    ensure!(raised.send().await?.status() == 200 && write(&server, Some("shop"), first).await?.0 == 204);
+    ensure!(count(&server, "shop", "m").await? == "120");
     server.stop().await
 }
 

@@ -369,6 +369,7 @@ impl Receiver {
             if let (Batch::Logs(logs), fields @ [_, ..]) = (&mut decoded.batch, &self.options.log_fields[..]) {
                 seam::in_place(|| crate::log_fields::promote(logs, fields));
             }
+            let name = if decoded.rejected > 0 { name_of_kept(name, &decoded.batch) } else { name };
             let pieces = decoded.batch.heap_bytes().div_ceil(PIECE_BYTES);
             if let Some(max_age) = heartbeats {
                 // The client did not send the heartbeats, so they affect neither limits nor deduplication ids.
@@ -474,6 +475,13 @@ fn request_name(tenant: &TenantId, signal: Signal, key: &[u8]) -> u128 {
     hasher.update(&[0, signal as u8]);
     hasher.update(key);
     hasher.digest128()
+}
+
+/// Returns the name of a partly rejected request. A retry may keep other rows, and must then not be dropped as a duplicate.
+fn name_of_kept(name: u128, kept: &Batch) -> u128 {
+    let series = if let Batch::Metrics(points) = kept { &points.series[..] } else { &[] };
+    let marks = kept.times().iter().map(|time| *time as u64).chain(series.iter().map(|[high, _]| *high));
+    marks.fold(name, |name, mark| xxh3_128_with_seed(&name.to_le_bytes(), mark))
 }
 
 /// Returns the deduplication id of a part, from its request, rows and partition. A request is split differently if the
