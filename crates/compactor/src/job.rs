@@ -8,6 +8,7 @@ use bonghwa_cluster::{Catalog, object_hash, seam};
 use bonghwa_model::TenantId;
 use bonghwa_protocol::v1;
 use bonghwa_protocol::v1::command::Kind;
+use tokio::runtime::{Handle, RuntimeFlavor};
 
 use crate::lease::Commands;
 use crate::output::Outputs;
@@ -131,12 +132,12 @@ impl Worker<'_> {
         let rules = self.options.retention.rules(tenant.as_str(), job.signal);
         let removals = self.removals(job, catalog, tenant, &rules);
         let mut merge = Merge::new(job.signal, tenant.clone(), blocks, removals, options.clone());
-        let survey = merge.survey().await?;
+        let survey = aside(merge.survey()).await?;
         for window in survey.windows {
             let start = window.start;
             let mut rows = merge.window(window);
             let mut full = true;
-            while let Some(chunk) = merge.next(&mut rows).await? {
+            while let Some(chunk) = aside(merge.next(&mut rows)).await? {
                 if full {
                     outputs.begin(tenant, &rules, start, &rows, options).await?;
                 }
@@ -237,6 +238,16 @@ impl Worker<'_> {
             }
         }
     }
+}
+
+/// Runs a future that computes for a long time between its waits. The other tasks of this thread move to another thread,
+/// so that writes and queries go on even if the machine has one core.
+async fn aside<T>(future: impl Future<Output = T>) -> T {
+    if Handle::current().runtime_flavor() != RuntimeFlavor::MultiThread {
+        return future.await;
+    }
+    let mut future = std::pin::pin!(future);
+    std::future::poll_fn(|context| seam::in_place(|| future.as_mut().poll(context))).await
 }
 
 /// Counts the rows of blocks that expire as a whole.
