@@ -131,6 +131,16 @@ fn link(link: &Link) -> Value {
         .end()
 }
 
+/// Writes a float. JSON has no numbers for NaN and the infinities, so they become strings.
+pub(crate) fn double(value: f64) -> Value {
+    match value {
+        f64::INFINITY => "Infinity".into(),
+        f64::NEG_INFINITY => "-Infinity".into(),
+        _ if value.is_nan() => "NaN".into(),
+        _ => value.into(),
+    }
+}
+
 fn status(status: &Status) -> Value {
     Object::default().text("message", &status.message).number("code", status.code.into()).end()
 }
@@ -146,9 +156,7 @@ fn any_value(value: &AnyValue) -> Value {
         Some(V::StringValue(v)) => json!({ "stringValue": v }),
         Some(V::BoolValue(v)) => json!({ "boolValue": v }),
         Some(V::IntValue(v)) => json!({ "intValue": v.to_string() }),
-        Some(V::DoubleValue(v)) if v.is_finite() => json!({ "doubleValue": v }),
-        Some(V::DoubleValue(v)) if v.is_nan() => json!({ "doubleValue": "NaN" }),
-        Some(V::DoubleValue(v)) => json!({ "doubleValue": if *v > 0.0 { "Infinity" } else { "-Infinity" } }),
+        Some(V::DoubleValue(v)) => json!({ "doubleValue": double(*v) }),
         Some(V::BytesValue(v)) => json!({ "bytesValue": base64(v) }),
         Some(V::ArrayValue(v)) => {
             json!({ "arrayValue": { "values": v.values.iter().map(any_value).collect::<Vec<_>>() } })

@@ -35,7 +35,8 @@ pub struct Collector {
     metrics: Metrics,
     fields: Vec<Field>,
     series: Series,
-    compared: Compared,
+    /// For `compare()`: the other spans, and the selected spans.
+    compared: [Compared; 2],
     is_duration: bool,
 }
 
@@ -47,7 +48,7 @@ impl Collector {
             metrics,
             fields,
             series: Series::new(selection),
-            compared: Compared::default(),
+            compared: ["baseline", "selection"].map(Compared::new),
             is_duration: false,
         })
     }
@@ -71,27 +72,35 @@ impl Collector {
 
     /// Adds a span that starts at a time, in Unix nanoseconds. If the span becomes the exemplar of its step, returns a
     /// number for [`Self::identify`].
-    #[inline]
+    #[inline(always)]
     pub fn add_to(&mut self, series: usize, time: i64, Measure { raw, is_duration }: Measure) -> Option<usize> {
         let at = self.series.cell(series, time)?;
         let cell = &mut self.series.cells[at];
-        let is_largest = cell.count == 0.0 || (raw, time) > (cell.max.value, cell.max.time);
+        let is_largest = cell.count == 0 || raw > cell.max.value || (raw == cell.max.value && time > cell.max.time);
         if is_largest {
             (cell.max, self.is_duration) = (Exemplar { value: raw, time, trace_id: 0 }, is_duration);
         }
-        if cell.count == 0.0 || raw < cell.min {
+        cell.count += 1;
+        if matches!(self.metrics.function, Function::Rate | Function::Count) {
+            return is_largest.then_some(at);
+        }
+        if cell.count == 1 || raw < cell.min {
             cell.min = raw;
         }
-        (cell.count, cell.sum) = (cell.count + 1.0, cell.sum + raw);
+        cell.sum += raw;
         let bits = match self.metrics.function {
             Function::Quantiles(_) => raw.to_bits(),
             // This rounds up to a power of two.
             Function::Histogram => (raw.max(1.0).to_bits() + FRACTION) & !FRACTION,
             _ => return is_largest.then_some(at),
         };
-        let count = cell.buckets.entry((bits >> IGNORED_BITS) as u32).or_default();
-        self.series.bytes += if *count == 0 { 20 } else { 0 };
-        *count = count.saturating_add(1);
+        let bucket = (bits >> IGNORED_BITS) as u32;
+        if let Some(count) = cell.buckets.get_mut(&bucket) {
+            *count = count.saturating_add(1);
+        } else {
+            cell.buckets.insert(bucket, 1);
+            self.series.bytes += 20;
+        }
         is_largest.then_some(at)
     }
 
@@ -111,15 +120,13 @@ impl Collector {
             return self.add_to(series, time, measure);
         };
         let is_selected = selected.contains(&time) && filter.holds(&|field| span(field));
-        let mut count = |name: &str, value| self.compared.add(&mut self.series, time, is_selected, name, value);
         for (name, field) in &self.metrics.by {
-            match (&self.fields[*field], span(*field)) {
-                (Field::Attributes(_), Value::Text(json)) => {
-                    let object: serde_json::Map<_, _> = serde_json::from_str(&json).unwrap_or_default();
-                    object.iter().for_each(|(key, value)| count(&[name, ".", key].concat(), Value::from_json(value)));
-                }
-                (_, value) => count(name, value),
-            }
+            self.compared[usize::from(is_selected)].add(
+                &mut self.series,
+                time,
+                (name, &self.fields[*field]),
+                span(*field),
+            );
         }
         None
     }
@@ -148,15 +155,15 @@ impl Collector {
                 let exemplar = |cell: &Cell| Exemplar { value: if is_count { value(cell) } else { cell.max.value / unit }, ..cell.max };
                 let fits = |one: &Exemplar| !matches!(extra, Some(("__bucket", top)) if one.value > top || one.value <= top / 2.0);
                 let exemplars = series.cells_of(number).flatten().map(exemplar).filter(|one| one.trace_id != 0 && fits(one));
-                each(to_labels(&Vec::from_iter(labels)), samples.collect(), exemplars.collect())
+                each(to_labels(&Vec::from_iter(labels)), samples.collect(), exemplars.map(|one| Exemplar { value: self.metrics.scaled(one.value), ..one }).collect())
             };
             match function {
-                Function::Rate => emit(None, Some(0.0), &|cell| cell.count / (series.step as f64 / 1e9)),
-                Function::Count | Function::Compare { .. } => emit(None, Some(0.0), &|cell| cell.count),
+                Function::Rate => emit(None, Some(0.0), &|cell| cell.count as f64 / (series.step as f64 / 1e9)),
+                Function::Count | Function::Compare { .. } => emit(None, Some(0.0), &|cell| cell.count as f64),
                 Function::Sum => emit(None, None, &|cell| cell.sum / unit),
                 Function::Min => emit(None, None, &|cell| cell.min / unit),
                 Function::Max => emit(None, None, &|cell| cell.max.value / unit),
-                Function::Avg => emit(None, None, &|cell| cell.sum / cell.count / unit),
+                Function::Avg => emit(None, None, &|cell| cell.sum / cell.count as f64 / unit),
                 Function::Quantiles(all) => all.iter().try_for_each(|p| emit(Some(("p", *p)), None, &|cell| quantile(cell, *p) / unit)),
                 Function::Histogram => {
                     let buckets = BTreeSet::from_iter(series.cells_of(number).flatten().flat_map(|cell| cell.buckets.keys()));
@@ -175,7 +182,7 @@ fn quantile(cell: &Cell, p: f64) -> f64 {
     let mut counts =
         Vec::from_iter(cell.buckets.iter().map(|(bits, count)| (middle(u64::from(*bits)), f64::from(*count))));
     counts.sort_by(|a, b| a.0.total_cmp(&b.0));
-    let mut left = p * cell.count;
+    let mut left = p * cell.count as f64;
     let reached = counts.into_iter().find(|(_, count)| {
         left -= count;
         left <= 0.0

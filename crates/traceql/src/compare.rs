@@ -5,15 +5,19 @@ use std::collections::BTreeSet;
 use foldhash::HashMap;
 
 use crate::series::Series;
-use crate::{Value, typed_labels};
+use crate::{Field, Scope, Value, typed_labels};
 
 const META: &str = "__meta_type";
 /// The number of distinct values that are counted for an attribute. Further values count only in the total.
 const MAX_VALUES: usize = 1_000;
 
-/// The attributes by name, first for the other spans and then for the selected spans.
-#[derive(Default)]
-pub(crate) struct Compared([HashMap<String, Attribute>; 2]);
+/// One of the two groups of spans.
+pub(crate) struct Compared {
+    group: &'static str,
+    attributes: HashMap<String, Attribute>,
+    /// The series that count the attributes of a resource, by its JSON.
+    resources: HashMap<String, Vec<usize>>,
+}
 
 struct Attribute {
     /// The series that counts all spans with the attribute.
@@ -23,27 +27,57 @@ struct Attribute {
 }
 
 impl Compared {
-    /// Counts one attribute of a span that starts at a time.
-    pub fn add(&mut self, series: &mut Series, time: i64, is_selected: bool, name: &str, value: Value<'_>) {
-        let [group, total] =
-            if is_selected { ["selection", "selection_total"] } else { ["baseline", "baseline_total"] };
-        let known = &mut self.0[usize::from(is_selected)];
-        let attribute = match known.get_mut(name) {
-            _ if value == Value::Nil => return,
+    pub fn new(group: &'static str) -> Self {
+        Compared { group, attributes: HashMap::default(), resources: HashMap::default() }
+    }
+
+    /// Counts one field of a span that starts at a time. The field may be the JSON of all attributes of a scope.
+    pub fn add(&mut self, series: &mut Series, time: i64, (name, field): (&str, &Field), value: Value<'_>) {
+        let (Field::Attributes(scope), Value::Text(json)) = (field, &value) else {
+            return self
+                .series_of(series, name, value)
+                .into_iter()
+                .flatten()
+                .for_each(|number| count(series, number, time));
+        };
+        if let Some(numbers) = self.resources.get(&**json).filter(|_| *scope == Scope::Resource) {
+            return numbers.iter().for_each(|number| count(series, *number, time));
+        }
+        let object: serde_json::Map<_, _> = serde_json::from_str(json).unwrap_or_default();
+        let numbers = object
+            .iter()
+            .flat_map(|(key, value)| self.series_of(series, &[name, ".", key].concat(), Value::from_json(value)));
+        let numbers = Vec::from_iter(numbers.flatten());
+        numbers.iter().for_each(|number| count(series, *number, time));
+        if *scope == Scope::Resource && self.resources.len() < MAX_VALUES {
+            series.bytes += 2 * json.len();
+            self.resources.insert(json.to_string(), numbers);
+        }
+    }
+
+    /// Returns the series of an attribute's total and of its value.
+    fn series_of(&mut self, series: &mut Series, name: &str, value: Value<'_>) -> [Option<usize>; 2] {
+        let attribute = match self.attributes.get_mut(name) {
+            _ if value == Value::Nil => return [None; 2],
             Some(attribute) => attribute,
             None => {
-                let total = series.number(&[(META, Value::Keyword(total)), (name, Value::Nil)]);
-                known.entry(name.into()).or_insert(Attribute { total, values: 0 })
+                let total =
+                    series.number(&[(META, Value::Text(format!("{}_total", self.group).into())), (name, Value::Nil)]);
+                self.attributes.entry(name.into()).or_insert(Attribute { total, values: 0 })
             }
         };
-        let labels = [(META, Value::Keyword(group)), (name, value)];
+        let labels = [(META, Value::Keyword(self.group)), (name, value)];
         let own = series.find(&labels).or_else(|| {
             attribute.values += 1;
             (attribute.values <= MAX_VALUES).then(|| series.number(&labels))
         });
-        for number in own.into_iter().chain([attribute.total]) {
-            series.cell(number, time).into_iter().for_each(|cell| series.cells[cell].count += 1.0);
-        }
+        [Some(attribute.total), own]
+    }
+}
+
+fn count(series: &mut Series, number: usize, time: i64) {
+    if let Some(cell) = series.cell(number, time) {
+        series.cells[cell].count += 1;
     }
 }
 

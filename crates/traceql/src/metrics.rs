@@ -6,7 +6,7 @@
 use std::ops::RangeInclusive;
 
 use bonghwa_timeseries::plan::{Builder, Compile, Compiled, Grid, MapKind, Node, Read, Window};
-use bonghwa_timeseries::{AggregateOp, BinaryOp, Error, Grouping, Span, Type};
+use bonghwa_timeseries::{AggregateOp, BinaryOp, Error, Grouping, Span, Type, float_op};
 
 use crate::{Expr, Query};
 
@@ -43,6 +43,17 @@ pub(crate) enum Function {
 pub(crate) enum After {
     Top(AggregateOp, f64),
     Scalar { op: BinaryOp, scalar: f64, scalar_left: bool },
+}
+
+impl Metrics {
+    /// Applies the arithmetic after the function to the value of an exemplar.
+    pub fn scaled(&self, value: f64) -> f64 {
+        self.after.iter().fold(value, |value, stage| match *stage {
+            After::Scalar { op, scalar, scalar_left: true } if !op.is_comparison() => float_op(op, scalar, value),
+            After::Scalar { op, scalar, .. } if !op.is_comparison() => float_op(op, value, scalar),
+            _ => value,
+        })
+    }
 }
 
 impl Compile for Query {

@@ -27,7 +27,7 @@ pub struct Exemplar {
 /// The spans of one series in one step.
 #[derive(Default)]
 pub(crate) struct Cell {
-    pub count: f64,
+    pub count: u64,
     pub sum: f64,
     pub min: f64,
     /// The span with the largest value.
@@ -47,6 +47,7 @@ pub(crate) struct Series {
     /// The first step starts after this time, in Unix nanoseconds.
     pub start: i64,
     pub step: i64,
+    steps_per_nano: f64,
     pub steps: usize,
     /// The approximate memory in bytes.
     pub bytes: usize,
@@ -57,7 +58,18 @@ impl Series {
         let [start, step] = [selection.min_ms - 1, selection.range_ms].map(|ms| ms.saturating_mul(1_000_000));
         let steps = ((selection.max_ms - selection.min_ms + 1) / selection.range_ms) as usize;
         let (labels, cells, positions, numbers, key) = Default::default();
-        Series { labels, cells, positions, numbers, key, start, step, steps, bytes: 0 }
+        Series {
+            labels,
+            cells,
+            positions,
+            numbers,
+            key,
+            start,
+            step,
+            steps_per_nano: 1.0 / step as f64,
+            steps,
+            bytes: 0,
+        }
     }
 
     /// Returns the number of the series with these labels, if it exists.
@@ -81,16 +93,26 @@ impl Series {
     }
 
     /// Returns the position in `cells` for a series at a time. Returns `None` outside the steps.
-    #[inline]
+    #[inline(always)]
     pub fn cell(&mut self, series: usize, time: i64) -> Option<usize> {
-        let step = (time.wrapping_sub(self.start + 1) as u64 / self.step as u64) as usize;
-        let position = self.positions[series * self.steps..][..self.steps].get_mut(step)?;
-        if *position == u32::MAX {
-            *position = self.cells.len() as u32;
-            self.cells.push(Cell::default());
-            self.bytes += 2 * size_of::<Cell>();
-        }
-        Some(*position as usize)
+        // A multiplication is much faster than a division. Its result can be wrong by one, which is then corrected.
+        let offset = time.saturating_sub(self.start + 1);
+        let near = (offset as f64 * self.steps_per_nano) as i64;
+        let rest = offset.wrapping_sub(near.wrapping_mul(self.step));
+        let step = Some((near + i64::from(rest >= self.step) - i64::from(rest < 0)) as usize)
+            .filter(|step| *step < self.steps)?;
+        Some(match self.positions[series * self.steps + step] {
+            u32::MAX => self.add_cell(series * self.steps + step),
+            position => position as usize,
+        })
+    }
+
+    #[cold]
+    fn add_cell(&mut self, at: usize) -> usize {
+        self.positions[at] = self.cells.len() as u32;
+        self.cells.push(Cell::default());
+        self.bytes += 2 * size_of::<Cell>();
+        self.cells.len() - 1
     }
 
     /// Returns a series' cell for each step.

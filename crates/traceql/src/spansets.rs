@@ -62,12 +62,12 @@ impl Query {
         self.pipeline.apply(trace, &self.fields, vec![all])
     }
 
-    /// Returns a filter on single spans. Every matching trace has a span that passes it.
+    /// Returns a filter on single spans. Every span that the query selects passes it.
     pub fn candidates(&self) -> Expr {
         self.pipeline.candidates(&self.fields)
     }
 
-    /// Returns more filters on single spans. Every matching trace has a span for each, besides its candidate span.
+    /// Returns more filters on single spans. Every matching trace has, for each filter, a span that passes it.
     pub fn companions(&self) -> Vec<Expr> {
         self.pipeline.companions(&self.fields)
     }
@@ -91,19 +91,10 @@ impl Stage {
     fn candidates(&self, fields: &[Field]) -> Expr {
         match self {
             Stage::Filter(filter) => filter.without_trace(fields),
-            Stage::Combine(left, op, right) => match (op, right.candidates(fields)) {
-                (Operator::Or, right) => left.candidates(fields).join(BinaryOp::Or, right),
-                (Operator::Unrelated(_), right) => right,
-                (_, right) if right.is_true() => left.candidates(fields),
-                (_, right) => right,
-            },
+            Stage::Combine(_, Operator::Related(_) | Operator::Unrelated(_), right) => right.candidates(fields),
+            Stage::Combine(left, _, right) => left.candidates(fields).join(BinaryOp::Or, right.candidates(fields)),
             Stage::Pipeline(stages) => {
-                // After the first stage that combines spans, a filter may pass another span than the earlier ones.
-                let leading = stages.iter().take_while(|stage| stage.is_filter()).count() + 1;
-                stages
-                    .iter()
-                    .take(leading)
-                    .fold(Expr::TRUE, |all, stage| all.join(BinaryOp::And, stage.candidates(fields)))
+                stages.iter().fold(Expr::TRUE, |all, stage| all.join(BinaryOp::And, stage.candidates(fields)))
             }
             Stage::By(..) | Stage::Coalesce | Stage::Having(..) => Expr::TRUE,
         }
@@ -111,10 +102,10 @@ impl Stage {
 
     fn companions(&self, fields: &[Field]) -> Vec<Expr> {
         match self {
-            Stage::Combine(left, Operator::And | Operator::Related(_) | Operator::Union(_), right) => {
-                let own =
-                    Some(left.candidates(fields)).filter(|own| !own.is_true() && !right.candidates(fields).is_true());
-                own.into_iter().chain(left.companions(fields)).chain(right.companions(fields)).collect()
+            Stage::Combine(left, op @ (Operator::And | Operator::Related(_) | Operator::Union(_)), right) => {
+                let sides = if matches!(op, Operator::Related(_)) { vec![left] } else { vec![left, right] };
+                let own = sides.into_iter().map(|side| side.candidates(fields)).filter(|own| !own.is_true());
+                own.chain(left.companions(fields)).chain(right.companions(fields)).collect()
             }
             Stage::Pipeline(stages) => stages.iter().flat_map(|stage| stage.companions(fields)).collect(),
             _ => Vec::new(),
@@ -185,10 +176,7 @@ impl Aggregate {
             AggregateOp::Avg => sum.map(|sum| sum.calculate(BinaryOp::Div, &Value::Float(numbers.len() as f64))),
             _ => sum,
         };
-        match (numbers.first(), result.as_ref().and_then(Value::number)) {
-            (Some(Value::Duration(_)), Some(nanos)) => Value::Duration(nanos as i64),
-            _ => result.unwrap_or_default(),
-        }
+        result.unwrap_or_default()
     }
 }
 

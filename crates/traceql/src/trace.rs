@@ -51,6 +51,8 @@ impl Trace {
     /// Arranges spans. A span whose parent is missing starts a tree of its own. A cycle of parents is cut.
     pub fn new(mut all: Vec<Span>) -> Self {
         all.sort_by(|a, b| (a.start, a.id, &a.service, &a.name).cmp(&(b.start, b.id, &b.service, &b.name)));
+        // A sender may repeat a span in another batch.
+        all.dedup_by(|a, b| (a.start, a.id, a.duration, &a.service) == (b.start, b.id, b.duration, &b.service));
         let start = all.first().map_or(0, |span| span.start);
         let end = all.iter().map(|span| span.start.saturating_add(span.duration)).fold(start, i64::max);
         let mut children = HashMap::from_iter(all.iter().map(|span| (span.id, Vec::new())));

@@ -152,7 +152,18 @@ impl Value<'_> {
             (BinaryOp::Div, Value::Int(_), Value::Int(_)) => Some(a.checked_div(b).map_or(Value::Nil, Value::Int)),
             _ => None,
         });
-        exact.or_else(|| Some(Value::Float(float_op(op, self.number()?, other.number()?)))).unwrap_or_default()
+        let result =
+            exact.or_else(|| Some(Value::Float(float_op(op, self.number()?, other.number()?)))).unwrap_or_default();
+        let [left, right] = [self.first(), other.first()].map(|value| matches!(value, Value::Duration(_)));
+        let is_duration = match op {
+            BinaryOp::Add | BinaryOp::Sub | BinaryOp::Mod => left || right,
+            BinaryOp::Mul => left != right,
+            _ => op == BinaryOp::Div && left && !right,
+        };
+        let nanos = result
+            .integer()
+            .or_else(|| result.number().filter(|nanos| nanos.is_finite()).map(|nanos| nanos.round() as i64));
+        nanos.filter(|_| is_duration).map_or(result, Value::Duration)
     }
 }
 

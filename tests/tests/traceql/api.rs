@@ -147,6 +147,30 @@ async fn traces_drilldown_answers() -> Result<()> {
 }
 
 #[tokio::test]
+async fn only_the_selected_spans_must_be_in_the_time_range() -> Result<()> {
+    let (server, base) = (Server::start(Store::Local).await?, base_time()?);
+    let rows = ["11 - 10 1 a", "12 11 70 500 b", "event 1 first n=1", "event 2 second n=2"];
+    load(&server, "shop", &rows, base).await?;
+    // The repeated span must not count twice.
+    load(&server, "shop", &rows[1..], base).await?;
+    let cases = [
+        ("{name=`a`} >> {} | count_over_time()", json!([0.0, 1.0])),
+        ("{name=`a`} && {name=`b`} | count_over_time()", json!([1.0, 1.0])),
+        ("{name=`a`} &>> {name=`b`} | max_over_time(duration * 2)", json!([0.002, 1.0])),
+        ("{} > {event:name=`second`} | max_over_time(event.n)", json!([null, 2.0])),
+        ("({name=`b`} | rate()) / 0", json!(["NaN", "Infinity"])),
+    ];
+    for (query, expected) in cases {
+        for (start, expected) in [base, base + 60].into_iter().zip(items(&expected)) {
+            let answer =
+                get(&server, &format!("/api/metrics/query?start={start};end={};q={query}", start + 60)).await?;
+            assert_eq!(&answer["series"][0]["value"], expected, "{query}");
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn jaeger_answers() -> Result<()> {
     let (server, base) = shop().await?;
     let ask =
@@ -165,9 +189,14 @@ async fn jaeger_answers() -> Result<()> {
         [&traces[0]["spans"][3], &traces[0]["processes"]["p2"]],
         [&pay, &json!({ "serviceName": "bank", "tags": [] })]
     );
-    for more in
-        [r#"tags={"error":"true"}"#, "tag=attempt:2", "operation=pay", "maxDuration=1s", &format!("end={start}")]
-    {
+    for more in [
+        r#"tags={"error":"true"}"#,
+        "tag=attempt:2",
+        "tag=otel.status_code:ERROR",
+        "operation=pay",
+        "maxDuration=1s",
+        &format!("end={start}"),
+    ] {
         assert_eq!(ask(&format!("traces?service=bank;{more}")).await?, traces, "{more}");
     }
     Ok(())

@@ -106,3 +106,16 @@ async fn cycles_orphans_and_huge_queries_are_answered() -> Result<()> {
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn a_large_resource_is_held_once_for_all_its_spans() -> Result<()> {
+    let (server, resource) =
+        (Server::start(Store::Local).await?, format!(r#"shop args=["java","{}"]"#, "x".repeat(12_000)));
+    load(&server, &resource, &Vec::from_iter((1..=30_000).map(|n| format!("{n}1 - 1 1 step"))), base_time()?).await?;
+    server.flush().await?;
+    let counted = get(&server, "/api/metrics/query?since=6h;q={resource.args = `java`} | count_over_time()").await?;
+    assert_eq!(counted["series"][0]["value"], 30_000.0);
+    let tags = get(&server, "/api/search/tags?q={name = `step`}").await?;
+    assert_eq!(tags["tagNames"], json!(["args", "service.name"]));
+    Ok(())
+}

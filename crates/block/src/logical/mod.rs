@@ -2,6 +2,7 @@
 //! return the same values.
 
 mod attribute;
+mod distinct;
 mod object;
 mod samples;
 
@@ -140,13 +141,7 @@ impl Mapping {
     /// Returns the physical columns that become logical columns unchanged, and are used for nothing else.
     pub fn only_copied(&self) -> BTreeSet<usize> {
         let mut converted = BTreeSet::new();
-        for output in &self.outputs {
-            match output {
-                Output::Copy(_) => {}
-                Output::Attribute(attribute) if attribute.is_copy() => {}
-                output => output.needs(&mut converted),
-            }
-        }
+        self.outputs.iter().filter(|output| !output.is_copy()).for_each(|output| output.needs(&mut converted));
         &self.needed - &converted
     }
 
@@ -193,6 +188,10 @@ fn base(layout: &Layout, name: &'static str) -> Result<Output, BlockError> {
 }
 
 impl Output {
+    fn is_copy(&self) -> bool {
+        matches!(self, Output::Copy(_)) || matches!(self, Output::Attribute(attribute) if attribute.is_copy())
+    }
+
     fn needs(&self, needed: &mut BTreeSet<usize>) {
         match self {
             Output::Copy(index) | Output::Hex(index) | Output::List(index) => {

@@ -110,7 +110,7 @@ impl BlockReader {
         let copied = mapping.only_copied();
         let bytes = |field: &usize| {
             let chunk = self.chunk(row_group, *field)?;
-            // A conversion expands a dictionary, and the footer does not say how long its texts are.
+            // A conversion may expand a dictionary, and the footer does not say how long its texts are.
             let expanded = if copied.contains(field) { 4 } else { 128 };
             Some((chunk.uncompressed_size() / chunk.num_values().max(1)) as usize + expanded)
         };
@@ -127,7 +127,8 @@ impl BlockReader {
     ) -> Result<Vec<ArrayRef>, BlockError> {
         let mut plan = self.plan_rows(tenant, columns, rows)?;
         plan.is_one_batch = true;
-        if self.footer.layout.signal == Signal::Traces {
+        let of_spans = self.footer.layout.signal == Signal::Traces;
+        if of_spans {
             plan.mapping.keep_ids_binary();
         }
         let (first, last) =
@@ -138,14 +139,15 @@ impl BlockReader {
         let mut arrays = Arrays { columns: vec![None; schema.fields().len()], rows: count };
         let (mut stored, mut fields) = (BTreeSet::new(), None);
         for &at in &plan.mapping.needed {
-            arrays.columns[at] = self.constant(at, &span, count, copied.contains(&at));
+            let as_dictionary = of_spans || copied.contains(&at);
+            arrays.columns[at] = self.constant(at, &span, count, as_dictionary);
             if arrays.columns[at].is_some() {
                 continue;
             }
             stored.insert(at);
             let has_dictionary =
                 self.chunk(span.row_group, at).is_some_and(|chunk| chunk.dictionary_page_offset().is_some());
-            if has_dictionary && copied.contains(&at) && *schema.field(at).data_type() == DataType::Utf8 {
+            if has_dictionary && as_dictionary && *schema.field(at).data_type() == DataType::Utf8 {
                 let dictionary = DataType::Dictionary(DataType::Int32.into(), DataType::Utf8.into());
                 Arc::make_mut(&mut fields.get_or_insert_with(|| schema.fields().to_vec())[at])
                     .set_data_type(dictionary);
@@ -161,7 +163,8 @@ impl BlockReader {
             let mut read = read.ok_or_else(|| BlockError::damaged(&self.path, "a row group has too few rows"))?;
             stored.into_iter().for_each(|at| arrays.columns[at] = read.columns[at].take());
         }
-        plan.mapping.columns(&arrays).map_err(|error| error.at(&self.path))
+        let columns = if of_spans { plan.mapping.shared_columns(&arrays) } else { plan.mapping.columns(&arrays) };
+        columns.map_err(|error| error.at(&self.path))
     }
 
     /// Builds `count` rows of a column from statistics, if those show that all rows of the range have one value.

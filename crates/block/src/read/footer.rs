@@ -59,8 +59,12 @@ impl Footer {
         if size < 12 {
             return Err(BlockError::damaged(path, format!("{size} bytes are too few for a Parquet file")));
         }
-        // Logs have large pages, so their page index is a smaller share of the block.
-        let share = if path.as_ref().starts_with("logs/") { 256 } else { 64 };
+        // The larger a signal's pages are, the smaller is the share of the footer in a block.
+        let share = match path.as_ref().split('/').next() {
+            Some("logs") => 256,
+            Some("traces") => 128,
+            _ => 64,
+        };
         let end = size - (size / share).clamp(MIN_TAIL, MAX_TAIL).min(size)..size;
         if let Some(cache) = cache
             && let Some(tail) = cache.get(path, &end).await

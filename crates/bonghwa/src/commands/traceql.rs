@@ -96,6 +96,8 @@ fn series(series: &Value) -> Value {
         let value = label["value"].as_object()?.values().next()?;
         Some((label["key"].as_str()?, value.as_str().map_or_else(|| value.to_string(), String::from)))
     });
-    let point = |sample: &Value| json!([integer(&sample["timestampMs"]) as f64 / 1e3, sample["value"].to_string()]);
+    let point = |sample: &Value| {
+        json!([integer(&sample["timestampMs"]) as f64 / 1e3, sample["value"].to_string().trim_matches('"')])
+    };
     json!({ "metric": Value::from_iter(labels), "values": Value::from_iter(items(&series["samples"]).map(point)) })
 }

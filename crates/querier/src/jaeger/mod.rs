@@ -113,7 +113,11 @@ fn filter(call: &Call) -> Result<String> {
         let spellings = [quote(value)].into_iter().chain(is_typed.then(|| value.to_owned()));
         let tests = spellings.flat_map(|value| ["", "event"].map(|scope| format!("{scope}.{} = {value}", quote(key))));
         conditions.push(match (key, value) {
-            ("error", "true") => "status = error".into(),
+            ("error", "true") => "(status = error || .error = true)".into(),
+            ("otel.status_code", "OK" | "ERROR") => format!("status = {}", value.to_lowercase()),
+            ("otel.status_description", _) => format!("statusMessage = {}", quote(value)),
+            ("otel.scope.name", _) => format!("instrumentation:name = {}", quote(value)),
+            ("otel.scope.version", _) => format!("instrumentation:version = {}", quote(value)),
             ("span.kind", kind) if SPAN_KINDS.contains(&kind) => format!("kind = {kind}"),
             _ => format!("({})", Vec::from_iter(tests).join(" || ")),
         });

@@ -9,6 +9,7 @@ use serde_json::{Value as Json, json};
 
 use super::key_value;
 use crate::call::{Call, HOUR, MILLI, Result, wrong};
+use crate::otlp_json::double;
 use crate::prometheus::answers::{list, written};
 
 const DEFAULT_EXEMPLARS: usize = 100;
@@ -72,15 +73,16 @@ fn labels(labels: &Labels) -> Json {
 }
 
 fn point(series: &SeriesPoints) -> Json {
-    json!({ "labels": labels(&series.labels), "value": series.floats.first().map(|(_, value)| value) })
+    json!({ "labels": labels(&series.labels), "value": series.floats.first().map(|(_, value)| double(*value)) })
 }
 
 fn points(series: &SeriesPoints, exemplars: Json) -> Json {
-    let samples = series.floats.iter().map(|(time, value)| json!({ "timestampMs": time.to_string(), "value": value }));
+    let samples =
+        series.floats.iter().map(|(time, value)| json!({ "timestampMs": time.to_string(), "value": double(*value) }));
     json!({ "labels": labels(&series.labels), "samples": Json::from_iter(samples), "exemplars": exemplars })
 }
 
 fn exemplar(Exemplar { value, time, trace_id }: &Exemplar) -> Json {
     let id = labels(&Labels::new([("trace:id", format!("{trace_id:032x}"))]));
-    json!({ "labels": id, "value": value, "timestampMs": (time / MILLI).to_string() })
+    json!({ "labels": id, "value": double(*value), "timestampMs": (time / MILLI).to_string() })
 }

@@ -39,7 +39,7 @@ fn key_value(key: &str, value: &Value<'_>) -> Json {
         match value.first() {
             Value::Bool(value) => json!({ "boolValue": value }),
             Value::Int(value) => json!({ "intValue": value.to_string() }),
-            Value::Float(value) => json!({ "doubleValue": value }),
+            Value::Float(value) => json!({ "doubleValue": crate::otlp_json::double(*value) }),
             Value::Array(items) => json!({ "arrayValue": { "values": Json::from_iter(items.iter().map(any)) } }),
             other => json!({ "stringValue": other.to_string() }),
         }

@@ -11,8 +11,8 @@ use super::spans::Spans;
 use crate::QueryError;
 use crate::admission::charge::Charge;
 
-/// The approximate memory of an id in a set, in bytes.
-pub(super) const ID_BYTES: usize = 40;
+/// The approximate memory of an id in a set and a list, in bytes.
+const ID_BYTES: usize = 52;
 
 /// Keeps the traces with the newest spans.
 #[derive(Default)]
@@ -54,18 +54,16 @@ impl Sink for Newest {
 /// Keeps all traces, and stops the scan when there are too many.
 struct All {
     limit: usize,
-    ids: HashSet<u128>,
+    known: HashSet<u128>,
+    ids: Vec<u128>,
     charge: Charge,
 }
 
 impl Sink for All {
     fn take(&mut self, spans: &Spans<'_>) -> Result<Vec<(usize, usize)>, QueryError> {
         let before = self.ids.len();
-        for row in spans.rows() {
-            if self.ids.insert(spans.trace_id(row)) && self.ids.len() > self.limit {
-                break;
-            }
-        }
+        let new = spans.rows().map(|row| spans.trace_id(row)).filter(|id| self.known.insert(*id));
+        self.ids.extend(new.take(self.limit.saturating_add(1) - before));
         self.charge.add(ID_BYTES * (self.ids.len() - before)).map(|()| Vec::new())
     }
 
@@ -82,9 +80,10 @@ impl Store<'_> {
         Ok(newest.lock().ordered.iter().copied().collect())
     }
 
-    /// Returns all traces with a wanted span, or `None` if there are more than `limit`.
-    pub async fn all_traces(&self, wanted: Wanted<'_>, limit: usize) -> Result<Option<HashSet<u128>>, QueryError> {
-        let all = Arc::new(Mutex::new(All { limit, ids: HashSet::default(), charge: self.charge() }));
+    /// Returns all traces with a wanted span in the order of storage, or `None` if there are more than `limit`.
+    pub async fn all_traces(&self, wanted: Wanted<'_>, limit: usize) -> Result<Option<Vec<u128>>, QueryError> {
+        let all =
+            Arc::new(Mutex::new(All { limit, known: HashSet::default(), ids: Vec::new(), charge: self.charge() }));
         self.scan(wanted, all.clone()).await?;
         Ok(Some(std::mem::take(&mut all.lock().ids)).filter(|ids| ids.len() <= limit))
     }

@@ -16,6 +16,8 @@ pub(super) const TRACE_ID: usize = 1;
 pub(super) struct Columns {
     pub stored: Vec<Column>,
     pub sources: Vec<Source>,
+    /// Results show the event or link of a span that meets the most conditions of this filter.
+    pub preferred: Expr,
 }
 
 /// Says how to read one field. The numbers are positions in [`Columns::stored`].
@@ -36,7 +38,11 @@ pub(super) enum Source {
 impl Columns {
     /// Plans the fields that `is_read` accepts. The others are nil.
     pub fn new(fields: &[Field], is_read: impl Fn(usize) -> bool, kinds: &AttributeKinds) -> Self {
-        let mut columns = Columns { stored: ["start_time", "trace_id"].map(Column::Base).into(), sources: Vec::new() };
+        let mut columns = Columns {
+            stored: ["start_time", "trace_id"].map(Column::Base).into(),
+            sources: Vec::new(),
+            preferred: Expr::TRUE,
+        };
         for (at, field) in fields.iter().enumerate() {
             let source = if is_read(at) { columns.source(field, kinds) } else { Source::Nil };
             columns.sources.push(source);

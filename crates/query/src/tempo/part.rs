@@ -176,7 +176,7 @@ impl Part {
         if let Some(reader) = reader(&self.unit).filter(|_| !missing.is_empty()) {
             let ranges = table.ranges(self.granules[0].0.row_group);
             let arrays = reader.read_columns(&self.plan.request.tenant, &missing, &ranges).await?;
-            self.charge.add(arrays.iter().map(bytes_of).sum())?;
+            self.charge.add(arrays.iter().map(|array| array.get_buffer_memory_size()).sum())?;
             table.columns.extend(missing.into_iter().zip(arrays));
         }
         let (result, table) = seam::blocking(move || (work(&scan, &mut table), table)).await.ok_or_else(stopped)?;

@@ -28,6 +28,8 @@ use crate::{Engine, QueryError};
 
 /// The largest number of blocks that are open at once.
 const OPEN_BLOCKS: usize = 16;
+/// A longer list of trace ids is not used to skip blocks and granules.
+const MAX_PRUNING_IDS: usize = 50_000;
 
 /// Takes the spans that passed the filter of a scan.
 pub(super) trait Sink: Send + 'static {
@@ -39,6 +41,11 @@ pub(super) trait Sink: Send + 'static {
     /// Returns whether [`Sink::take`] reads trace ids.
     fn reads_trace_ids(&self) -> bool {
         true
+    }
+
+    /// Returns the filter that orders the events and links of a span, if it differs from the filter of the scan.
+    fn preferred(&self) -> Option<Expr> {
+        None
     }
 
     /// Takes spans. A sink that needs only a few trace ids returns their rows, sorted, each with a tag of its choice.
@@ -104,10 +111,14 @@ impl Store<'_> {
         let Wanted { fields, filter, time, trace_ids } = wanted;
         let kinds =
             self.tenants.iter().fold(AttributeKinds::default(), |all, (_, view)| all.and(view.attribute_kinds()));
-        let columns = Columns::new(fields, |at| sink.lock().reads(at) || filter.reads(&|own| own == at), &kinds);
+        let mut columns = Columns::new(fields, |at| sink.lock().reads(at) || filter.reads(&|own| own == at), &kinds);
+        columns.preferred = sink.lock().preferred().unwrap_or_else(|| filter.clone());
         let mut of_sink = columns.of(|at| sink.lock().reads(at));
         of_sink.extend(sink.lock().reads_trace_ids().then_some(TRACE_ID).into_iter().chain([TIME]));
-        let mut ids = trace_ids.as_ref().map(|ids| Vec::from_iter(ids.iter().map(|id| id.to_be_bytes())));
+        let mut ids = trace_ids
+            .as_ref()
+            .filter(|ids| ids.len() <= MAX_PRUNING_IDS)
+            .map(|ids| Vec::from_iter(ids.iter().map(|id| id.to_be_bytes())));
         ids.iter_mut().for_each(|ids| ids.sort_unstable_by_key(|id| u128::from_be_bytes(*id)));
         let mut predicate = Predicate { trace_ids: ids, ..Default::default() };
         columns.push_down(&filter, &mut predicate);

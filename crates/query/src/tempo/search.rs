@@ -146,8 +146,10 @@ impl TraceSink for Best {
         let found = self.summary(id, trace, sets);
         // The answer's JSON tree takes far more memory than the spans.
         let spans = found.spansets.iter().flat_map(|(_, spans)| spans);
-        let bytes = 4_096
-            + spans.map(|s| 1_024 + s.values.iter().map(|v| 1_024 + Value::bytes(v)).sum::<usize>()).sum::<usize>();
+        let of_sets =
+            found.spansets.iter().flat_map(|(set, _)| &set.attributes).map(|(key, value)| key.len() + value.bytes());
+        let of_spans = spans.flat_map(|span| span.values.iter().map(Value::bytes).chain([span.name.len()]));
+        let bytes = 4_096 + of_sets.chain(of_spans).map(|bytes| 1_024 + 3 * bytes).sum::<usize>();
         if let Some((_, bytes)) = self.worst().and_then(|worst| self.traces.remove(&worst)) {
             self.charge.release(bytes);
         }

@@ -93,8 +93,20 @@ impl<'a> Spans<'a> {
             }
             Source::Member(objects, key) => objects.iter().find_map(|at| member(self.text(*at, row), key)),
             Source::Each(at, field) => {
-                let items: Vec<Json> = serde_json::from_str(self.text(*at, row)).unwrap_or_default();
+                let mut items: Vec<Json> = serde_json::from_str(self.text(*at, row)).unwrap_or_default();
                 let start = self.times.get(row).copied().unwrap_or(0);
+                items.sort_by_cached_key(|item| {
+                    let own = |other: usize| match &self.columns.sources[other] {
+                        Source::Each(column, field) if column == at => of_item(item, field, start),
+                        _ => Value::Nil,
+                    };
+                    self.columns
+                        .preferred
+                        .conditions()
+                        .iter()
+                        .filter(|condition| !condition.holds(&|field| own(field)))
+                        .count()
+                });
                 let values = items.iter().map(|item| of_item(item, field, start)).filter(|value| *value != Value::Nil);
                 Some(Vec::from_iter(values)).filter(|values| !values.is_empty()).map(Value::Each)
             }
@@ -150,7 +162,9 @@ impl<'a> Spans<'a> {
             (Data::Texts(_), Value::Text(text), BinaryOp::Equal) if !text.is_empty() => {
                 self.rows().map(|row| self.text(at, row) == text).collect()
             }
-            (Data::Ids(_), Value::Text(text), BinaryOp::Equal) if text.is_empty() => self.rows().map(is_null).collect(),
+            (Data::Ids(_), Value::Text(text), BinaryOp::Equal) if text.is_empty() => self.data[at]
+                .1
+                .map_or_else(|| vec![false; self.table.rows()], |nulls| nulls.iter().map(|has| !has).collect()),
             _ => return None,
         })
     }

@@ -4,7 +4,7 @@
 //! tails. So the result does not depend on where spans are stored, or on when they arrived.
 //!
 //! A search for the newest traces tries a few candidates first, and then more in each round. Other queries take all
-//! candidates in the order of their ids, which is the order of compacted blocks.
+//! candidates in the order of storage, so that the traces of one scan lie close together.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -14,7 +14,6 @@ use bonghwa_traceql::{Expr, Field, Intrinsic, Query, Scope, Span, Trace, Value};
 use foldhash::{HashMap, HashSet};
 use parking_lot::Mutex;
 
-use super::candidates::ID_BYTES;
 use super::scan::{Sink, Store, Wanted};
 use super::spans::Spans;
 use crate::QueryError;
@@ -25,9 +24,11 @@ use crate::trace::SLACK;
 /// A query sees at most this many spans of one trace.
 const MAX_SPANS: usize = 200_000;
 /// The largest number of traces that are loaded together.
-const TOGETHER: usize = 25_000;
-/// A filter of another span narrows the candidates only if at most this many traces pass it.
-const RARE: usize = 5_000;
+const TOGETHER: usize = 50_000;
+/// In `{a} >> {b}`, the traces that pass `{a}` are listed first, unless there are more than this.
+const MAX_LISTED: usize = 800_000;
+/// The same limit for a search, which must stay quick if most traces pass.
+const MAX_LISTED_IN_SEARCH: usize = 5_000;
 
 /// Takes whole traces.
 pub(super) trait TraceSink: Send + 'static {
@@ -48,12 +49,17 @@ pub(super) trait TraceSink: Send + 'static {
 struct Gather {
     /// The number of the query's fields. The fields that every [`Span`] has come after them.
     fields: usize,
+    candidates: Expr,
     traces: HashMap<u128, Vec<Span>>,
     is_cut: bool,
     charge: Charge,
 }
 
 impl Sink for Gather {
+    fn preferred(&self) -> Option<Expr> {
+        Some(self.candidates.clone())
+    }
+
     fn reads(&self, _: usize) -> bool {
         true
     }
@@ -102,12 +108,13 @@ impl Store<'_> {
         sink: Arc<Mutex<dyn TraceSink>>,
     ) -> Result<bool, QueryError> {
         let mut wanted = Wanted { fields: &query.fields, filter: query.candidates(), time, trace_ids: None };
+        let limit = if sink.lock().first_round().is_some() { MAX_LISTED_IN_SEARCH } else { MAX_LISTED };
         for filter in query.companions() {
-            let rare = self.all_traces(Wanted { filter, time: around(&wanted.time), ..wanted.clone() }, RARE).await?;
-            wanted.trace_ids = rare.map(Arc::new).or(wanted.trace_ids);
+            let rare = self.all_traces(Wanted { filter, time: around(&wanted.time), ..wanted.clone() }, limit).await?;
+            wanted.trace_ids = rare.map(|ids| Arc::new(ids.into_iter().collect())).or(wanted.trace_ids);
         }
         let (mut loaded, mut is_cut, mut round) = (HashSet::default(), false, sink.lock().first_round());
-        while let Some(limit) = round.filter(|limit| *limit <= 4 * TOGETHER) {
+        while let Some(limit) = round.filter(|limit| *limit <= 2 * TOGETHER) {
             let found = self.newest_traces(wanted.clone(), limit).await?;
             let Some(((oldest, _), (newest, _))) = found.first().zip(found.last()) else { return Ok(is_cut) };
             let ids = found.iter().map(|(_, id)| *id).filter(|id| loaded.insert(*id)).collect();
@@ -119,7 +126,7 @@ impl Store<'_> {
         }
         let (all, mut charge) = (self.all_traces(wanted.clone(), usize::MAX).await?, self.charge());
         let ids = Vec::from_iter(all.into_iter().flatten().filter(|id| !loaded.contains(id)));
-        charge.add(ID_BYTES * ids.len())?;
+        charge.add(size_of_val(&ids[..]))?;
         Ok(self.load(query, ids, wanted.time, &sink).await? || is_cut)
     }
 
@@ -127,7 +134,7 @@ impl Store<'_> {
     async fn load(
         &self,
         query: &Query,
-        mut ids: Vec<u128>,
+        ids: Vec<u128>,
         time: RangeInclusive<i64>,
         sink: &Arc<Mutex<dyn TraceSink>>,
     ) -> Result<bool, QueryError> {
@@ -135,11 +142,15 @@ impl Store<'_> {
         let (own, service) =
             ([SpanId, ParentId, Name, Duration, Status], Field::Attribute(Scope::Resource, "service.name".into()));
         let fields = &[&query.fields[..], &own.map(Field::Intrinsic), &[service]].concat();
-        ids.sort_unstable();
         let (mut rest, mut together, mut is_cut) = (&ids[..], TOGETHER, false);
         while let Some(some) = rest.chunks(together).next() {
-            let gather =
-                Gather { fields: query.fields.len(), traces: HashMap::default(), is_cut: false, charge: self.charge() };
+            let gather = Gather {
+                fields: query.fields.len(),
+                candidates: query.candidates(),
+                traces: HashMap::default(),
+                is_cut: false,
+                charge: self.charge(),
+            };
             let (gather, trace_ids) = (Arc::new(Mutex::new(gather)), Some(Arc::new(some.iter().copied().collect())));
             match self.scan(Wanted { fields, filter: Expr::TRUE, time: around(&time), trace_ids }, gather.clone()).await
             {

@@ -25,6 +25,8 @@ pub(super) struct Cursor<'a> {
     /// While a stage such as `count() > 2` is parsed, this holds its aggregates.
     pub aggregates: Option<Vec<Aggregate>>,
     pub regexes: usize,
+    /// The number of `by()` stages and aggregates so far.
+    pub set_attributes: usize,
     tokens: usize,
     depth: usize,
 }

@@ -40,6 +40,7 @@ impl Cursor<'_> {
             self.logical()
         } else if self.eat("by") {
             let (key, _) = self.in_parentheses(Self::of_spans)?;
+            self.add_set_attribute()?;
             Ok(Stage::By(self.text[start..self.last.end].into(), key))
         } else if self.eat("select") {
             self.in_parentheses(|c| c.list(Self::field)).map(|_| Stage::Filter(Expr::TRUE))
@@ -54,6 +55,12 @@ impl Cursor<'_> {
             )?;
             Ok(Stage::Having(filter, self.aggregates.take().unwrap_or_default()))
         }
+    }
+
+    /// Counts a value that every spanset will hold. A trace can have as many spansets as spans, so these are limited.
+    fn add_set_attribute(&mut self) -> Result<()> {
+        self.set_attributes += 1;
+        self.require(self.set_attributes <= 10, "the query has more than 10 by() stages and aggregates: use fewer")
     }
 
     fn logical(&mut self) -> Result<Stage> {
@@ -107,6 +114,7 @@ impl Cursor<'_> {
         let (start, mut aggregates) = (self.last.start, self.aggregates.take().unwrap_or_default());
         let of =
             self.in_parentheses(|c| if op == Count { Ok(Expr::Constant(Value::Int(1))) } else { c.number_of_spans() })?;
+        self.add_set_attribute()?;
         aggregates.push(Aggregate { text: self.text[start..self.last.end].into(), op, of });
         Ok((Expr::Field(self.aggregates.insert(aggregates).len() - 1), Type::Number))
     }
