@@ -11,16 +11,16 @@ use parking_lot::Mutex;
 use crate::HttpOptions;
 use crate::tls;
 
-/// How long a connection that nobody uses is kept: longer than most intervals.
+/// How long an idle connection stays open. This is longer than most scrape intervals, so that scrapes can reuse it.
 const IDLE: Duration = Duration::from_secs(300);
 /// How often the TLS files are checked for changes.
 const LOOK: Duration = Duration::from_secs(30);
-/// How many redirects are followed.
+/// The maximum number of redirects that one request follows.
 const REDIRECTS: usize = 10;
 /// The value of the `User-Agent` header.
 const USER_AGENT: &str = concat!("Bonghwa/", env!("CARGO_PKG_VERSION"));
 
-/// An HTTP client. Each job and each discovery has its own.
+/// An HTTP client. Each scrape job and each service discovery has its own client.
 pub struct Client {
     options: HttpOptions,
     built: Mutex<Option<Built>>,
@@ -34,7 +34,7 @@ struct Built {
 }
 
 impl Client {
-    /// Creates a client. Files are read when they are needed.
+    /// Creates a client. Certificate and credential files are not read until a request needs them.
     pub fn new(options: HttpOptions) -> Self {
         Client { options, built: Mutex::new(None) }
     }
@@ -99,7 +99,7 @@ impl Client {
         builder.build().map_err(|error| describe(&error))
     }
 
-    /// Returns credentials and the configuration's headers.
+    /// Returns the `Authorization` header, if credentials are configured, and the headers from `http_headers`.
     async fn own_headers(&self) -> Result<Vec<(HeaderName, HeaderValue)>, String> {
         let mut headers = Vec::new();
         if let Some(authorization) = self.authorization().await? {
@@ -149,7 +149,7 @@ impl Client {
     }
 }
 
-/// Reads a body of at most `most` bytes.
+/// Reads a whole response body. Fails if the body has more than `most` bytes.
 pub async fn read_all(mut answer: reqwest::Response, most: u64) -> Result<Bytes, String> {
     let mut body = BytesMut::new();
     while let Some(chunk) = answer.chunk().await.map_err(|error| describe(&error))? {

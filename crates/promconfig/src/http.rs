@@ -1,4 +1,4 @@
-//! How targets, discovery services and receivers are called.
+//! The HTTP client options for calling scrape targets, discovery services and alert receivers.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,7 +10,7 @@ use serde_yaml_ng::Value;
 use crate::read;
 use crate::values::{Text, flag};
 
-/// The keys of [`HttpOptions`], which are on the same level as those of a job or of a discovery.
+/// The YAML keys of [`HttpOptions`]. They appear directly in the section of a scrape job or a service discovery.
 pub const KEYS: &[&str] = &[
     "basic_auth",
     "authorization",
@@ -27,7 +27,7 @@ pub const KEYS: &[&str] = &[
     "http_headers",
 ];
 
-/// A text that is never shown.
+/// A secret string, such as a password. Debug output shows `<secret>` instead of the value.
 #[derive(Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(transparent)]
 pub struct Secret(pub Text);
@@ -43,7 +43,7 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// How requests are made.
+/// The options of an HTTP client: credentials, TLS, redirects, proxy and headers.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct HttpOptions {
@@ -67,7 +67,7 @@ pub struct HttpOptions {
     pub proxy_url: Option<String>,
     /// Hosts that are reached without the proxy, separated by commas.
     pub no_proxy: Option<String>,
-    /// Whether the environment's proxy is used.
+    /// Whether to use the proxy that environment variables such as `HTTP_PROXY` name.
     #[serde(deserialize_with = "flag")]
     pub proxy_from_environment: bool,
     /// Additional headers for each request.
@@ -92,7 +92,7 @@ pub struct BasicAuth {
     pub password_file: Option<PathBuf>,
 }
 
-/// The header `Authorization`.
+/// The scheme and credentials to send in the `Authorization` header.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Authorization {
@@ -124,7 +124,7 @@ pub struct TlsOptions {
     /// The name that the server's certificate must contain. The default is the URL's host. SNI always sends the URL's
     /// host, so a server that selects certificates by SNI must be called by the right name.
     pub server_name: Option<String>,
-    /// Whether any certificate is accepted.
+    /// Whether to accept the server's certificate without verifying it.
     #[serde(deserialize_with = "flag")]
     pub insecure_skip_verify: bool,
     /// The oldest allowed TLS version: `TLS12` or `TLS13`.
@@ -152,7 +152,7 @@ pub enum TlsVersion {
 pub struct HeaderValues {
     /// Header values that are not secret.
     pub values: Vec<Text>,
-    /// Values that are never shown.
+    /// Secret header values, which debug output hides.
     pub secrets: Vec<Secret>,
     /// Files that hold one value each; read for every request.
     pub files: Vec<PathBuf>,
@@ -179,14 +179,15 @@ impl Default for HttpOptions {
 }
 
 impl TlsOptions {
-    /// Returns whether all values are inline, so that no file must be read.
+    /// Returns true if no certificate or key is given as a file path, so the client has no TLS files to read.
     pub(crate) fn is_inline(&self) -> bool {
         self.ca_file.is_none() && self.cert_file.is_none() && self.key_file.is_none()
     }
 }
 
 impl HttpOptions {
-    /// Removes the HTTP options from a section and parses them. Paths are relative to the file's directory.
+    /// Removes the HTTP options from a YAML section and parses them. File paths in the options are relative to `dir`,
+    /// the directory of the configuration file.
     pub fn take(section: &mut Value, path: &str, dir: &Path) -> Result<Self, String> {
         let mut options: HttpOptions = read::read(read::take(section, KEYS), path)?;
         options.check().map_err(|(key, message)| format!("`{}`: {message}", read::join(path, key)))?;

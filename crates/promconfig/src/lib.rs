@@ -1,5 +1,5 @@
-//! What the configuration files of Prometheus and Alertmanager have in common: their YAML, their values, and the HTTP
-//! client that an `http_config` describes. Scrape jobs, rules and receivers are read with it.
+//! Reads the parts that Prometheus and Alertmanager configuration files share: YAML, value types such as durations, and
+//! `http_config` with its HTTP client. The parsers of scrape jobs, rules and receivers use this crate.
 
 pub mod client;
 pub mod file;

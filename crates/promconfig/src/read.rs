@@ -3,7 +3,7 @@
 use serde::de::DeserializeOwned;
 use serde_yaml_ng::{Mapping, Value};
 
-/// Reads a value. The message of an error begins with the key's path.
+/// Deserializes the YAML value found at the key path `path`. An error message gives the full path of the wrong key.
 pub fn read<T: DeserializeOwned>(value: Value, path: &str) -> Result<T, String> {
     read_among(value, path, &[])
 }
@@ -11,9 +11,9 @@ pub fn read<T: DeserializeOwned>(value: Value, path: &str) -> Result<T, String> 
 /// Like [`read`]. `others` lists further valid keys, for suggestions in errors.
 pub fn read_among<T: DeserializeOwned>(value: Value, path: &str, others: &[&str]) -> Result<T, String> {
     let value = match value {
-        // A section whose keys are all commented out.
+        // A section is null if all its keys are commented out. Treat it as an empty section.
         Value::Null => Value::Mapping(Mapping::new()),
-        // A key's value may be commented out too.
+        // A key has a null value if the user commented its value out. Treat such a key as absent.
         Value::Mapping(all) => Value::Mapping(all.into_iter().filter(|(_, value)| !value.is_null()).collect()),
         value => value,
     };
@@ -23,7 +23,7 @@ pub fn read_among<T: DeserializeOwned>(value: Value, path: &str, others: &[&str]
         let said = error.into_inner().to_string();
         match unknown(&said) {
             Some((name, known)) => {
-                // For a struct, the path ends with either the unknown name or its section.
+                // serde's error path may or may not end with the unknown key. Strip the key to get the section's path.
                 let section = key.strip_suffix(name).map_or(key.as_str(), |section| section.trim_end_matches('.'));
                 let known = known.into_iter().chain(others.iter().copied());
                 unknown_key(section, name, known)
@@ -47,7 +47,7 @@ pub fn unknown_key<'a>(section: &str, name: &str, known: impl Iterator<Item = &'
     }
 }
 
-/// Takes keys out of a section.
+/// Removes the given keys from a YAML section, and returns them with their values as a new mapping.
 pub fn take(value: &mut Value, keys: &[&str]) -> Value {
     let mut taken = Mapping::new();
     if let Value::Mapping(all) = value {
@@ -70,7 +70,7 @@ pub fn join(section: &str, key: &str) -> String {
     }
 }
 
-/// Returns the name and the alternatives of serde's "unknown field".
+/// Parses serde's "unknown field" error message. Returns the unknown key and the valid keys that the message lists.
 fn unknown(said: &str) -> Option<(&str, Vec<&str>)> {
     let (name, rest) = said.strip_prefix("unknown field `")?.split_once('`')?;
     Some((name, rest.split('`').skip(1).step_by(2).collect()))

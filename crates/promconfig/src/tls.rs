@@ -1,7 +1,7 @@
 //! Builds a client's TLS settings from the configuration.
 //!
-//! The certificate must match `server_name`, but SNI carries the URL's host. The HTTP client takes SNI from the URL,
-//! and a job's targets share one client.
+//! The server's certificate must match `server_name`, but SNI still carries the URL's host. The reason is that the HTTP
+//! client takes SNI from the URL, and all targets of a scrape job share one client.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ pub struct Files {
 }
 
 impl Files {
-    /// Reads the certificates and keys. It blocks.
+    /// Reads the certificates and keys, using blocking file I/O.
     pub fn read(options: &TlsOptions) -> Result<Self, String> {
         let read = |given: Option<&Text>, file: &Option<PathBuf>| match (given, file) {
             (Some(text), _) => Ok(Some(text.0.clone().into_bytes())),
@@ -100,12 +100,13 @@ fn verifier(
             }
         }
         None => {
-            // Some system certificates may be of an unsupported kind.
+            // Skip system certificates that cannot be parsed, because some may be of an unsupported kind.
             roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
         }
     }
     if roots.is_empty() {
-        // A machine without CA certificates must still be able to call plain HTTP targets.
+        // Reject all certificates instead of failing here: a machine without CA certificates must still be able to call
+        // plain HTTP targets.
         return Ok(Arc::new(Nobody { provider }));
     }
     let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider);
@@ -174,7 +175,7 @@ impl ServerCertVerifier for Named {
     }
 }
 
-/// The methods shared by the two verifiers that have no authorities.
+/// Implements a certificate verifier that needs no CA certificates and returns `$verdict` for every certificate.
 macro_rules! signatures {
     ($verifier:ty, $verdict:expr) => {
         impl ServerCertVerifier for $verifier {

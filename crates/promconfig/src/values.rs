@@ -1,4 +1,4 @@
-//! Values as Prometheus' configuration writes them: lengths of time, sizes, texts that may look like numbers.
+//! The value types of Prometheus' configuration: durations, sizes, and strings that may look like numbers.
 
 use std::fmt;
 use std::time::Duration;
@@ -36,12 +36,12 @@ pub struct Text(pub String);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Span(pub Duration);
 
-/// A number of bytes: `15MB` are 15 MiB, as in Prometheus. 0 is no limit.
+/// A size in bytes. `15MB` means 15 MiB, as in Prometheus. 0 means no limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Size(pub u64);
 
 impl Span {
-    /// Returns the duration in milliseconds. The cap of a thousand years keeps sums of times from overflowing.
+    /// Returns the duration in milliseconds, capped at 1,000 years so that adding it to a timestamp cannot overflow.
     pub fn millis(self) -> i64 {
         self.0.as_millis().min(1000 * 365 * 86_400_000) as i64
     }
@@ -126,7 +126,7 @@ impl Visitor<'_> for TextVisitor {
         Ok(Text(value.to_string()))
     }
 
-    // Only JSON gets here, because YAML scalars arrive as strings.
+    // Only JSON input can contain a float, because our YAML parser keeps numbers as strings.
     fn visit_f64<E: serde::de::Error>(self, value: f64) -> Result<Text, E> {
         Err(E::custom(format!("{value} is a number, which may be written in several ways: put it in quotes")))
     }

@@ -16,7 +16,8 @@ pub fn yaml(text: &str) -> Result<Value, String> {
 }
 
 fn read(text: &str) -> Result<Value, String> {
-    // The parser returns a scalar's original text only when asked for a string. So a first pass finds the scalars.
+    // Parse twice, because the YAML parser returns a scalar's original text only when asked for a string. The first
+    // pass finds out which values are scalars, and the second pass reads them as strings.
     let shape: Shape = serde_yaml_ng::from_str(text).map_err(|error| error.to_string())?;
     let read = shape.deserialize(serde_yaml_ng::Deserializer::from_str(text));
     let mut value = read.map_err(|error| error.to_string())?;
@@ -31,7 +32,7 @@ enum Shape {
     List(Vec<Shape>),
     /// The values of a mapping, in the document's order.
     Pairs(Vec<Shape>),
-    /// A value with a tag of its own.
+    /// A value with a custom YAML tag, such as `!name`.
     Tagged,
 }
 
@@ -93,7 +94,7 @@ impl<'de> Visitor<'de> for Shapes {
     }
 }
 
-/// Reads a document that has this shape.
+/// The second parsing pass: uses the structure found by the first pass to read each scalar as a string.
 impl<'de> DeserializeSeed<'de> for Shape {
     type Value = Value;
 
@@ -107,7 +108,7 @@ impl<'de> DeserializeSeed<'de> for Shape {
     }
 }
 
-/// Reads a list or pairs of these shapes.
+/// Reads a YAML list or mapping, given the structure of each of its values.
 struct Texts(Vec<Shape>);
 
 impl<'de> Visitor<'de> for Texts {

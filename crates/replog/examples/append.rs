@@ -1,5 +1,5 @@
-//! Measures appends: `cargo run --release -p bonghwa-replog --example append -- [groups] [writers]
-//! [entry KiB] [seconds] [voters]`. Prints throughput, syncs and latency; trims as a partition would.
+//! Measures the throughput, sync rate and latency of appends, while trimming the logs as a partition would. Usage:
+//! `cargo run --release -p bonghwa-replog --example append -- [groups] [writers] [entry KiB] [seconds] [voters]`
 #![allow(clippy::unwrap_used, clippy::disallowed_methods)]
 
 use std::collections::BTreeMap;

@@ -1,5 +1,5 @@
-//! The storage interface, implemented by segment files and by a simulated disk. It has one family (entries by position)
-//! per group, a table of states, and batches that change both at once.
+//! The storage interface, implemented by segment files and by a simulated disk. A disk holds one family (the log
+//! entries by position) per Raft group, and a key-value table for state such as votes. A batch changes both at once.
 
 use std::sync::Arc;
 
@@ -34,13 +34,13 @@ pub(crate) trait Disk: Send + Sync + 'static {
     /// Deletes these keys from the state table. Missing keys are ignored.
     fn delete_states(&self, keys: &[Vec<u8>]) -> Result<(), DiskError>;
 
-    /// Returns the first key at or after a position.
+    /// Returns the key of the family's first entry at or after a log position.
     fn first_key(&self, family: &str, position: u64) -> Result<Option<Vec<u8>>, DiskError>;
 
-    /// Returns the last key and its record.
+    /// Returns the key and the encoded bytes of the family's last entry.
     fn last(&self, family: &str) -> Result<Option<(Vec<u8>, Bytes)>, DiskError>;
 
-    /// Visits the keys and records in `start..end` in order, until `visit` returns false.
+    /// Calls `visit` with the key and encoded bytes of each entry in `start..end`, in order, until it returns false.
     fn scan(
         &self,
         family: &str,
@@ -60,8 +60,8 @@ pub(crate) trait Batch {
     /// Deletes the entries in `start..end`, so that new entries can take their positions.
     fn delete_entries(&mut self, family: &str, start: u64, end: u64);
 
-    /// Releases the positions in `from..=upto`, which are never read again. They may stay on disk until their space is
-    /// cheap to reclaim.
+    /// Marks the entries in `from..=upto` as no longer needed. They are never read again, but may stay on disk until
+    /// their space is cheap to reclaim.
     fn trim(&mut self, family: &Arc<str>, from: u64, upto: u64);
 
     /// Stores a family's commit position. This is a hint for the next start and may be lost.

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use crate::NodeId;
 
-/// Why an operation on the log failed. Cheap to clone, so that one failure can answer every
-/// waiting caller.
+/// Why an operation on the log failed. The error is cheap to clone, so that every waiting caller can get a copy.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Error {
     /// This node does not lead the group. Send the entry to the named leader. If no leader is named, retry later.
@@ -17,7 +16,7 @@ pub enum Error {
         /// The leader and its address, if known.
         leader: Option<(NodeId, String)>,
     },
-    /// The wait ended before its condition was met. An append that timed out may still be stored.
+    /// The operation did not finish in time. An append that timed out may still be stored.
     #[error("group {group}: {waiting_for} did not happen within {after:?}")]
     Timeout {
         /// The name of the Raft group.
@@ -54,7 +53,7 @@ pub enum Error {
         /// The path of the log's directory.
         place: String,
     },
-    /// Stored bytes are not what was written. Permanent: restore the node from its peers.
+    /// The data on disk is damaged. This error is permanent: restore the node from its peers.
     #[error("{place}: {} is corrupt: {message}", describe_position(.position))]
     Corrupt {
         /// The name of the Raft group.
@@ -64,7 +63,7 @@ pub enum Error {
         /// A description of the damage.
         message: String,
     },
-    /// The position was trimmed from the log. The watermark covers its entry.
+    /// The requested entry was trimmed from the log, because the durable snapshot already includes it.
     #[error("group {group}: position {position} is trimmed; the log starts at {first}")]
     Trimmed {
         /// The name of the Raft group.

@@ -42,11 +42,11 @@ pub struct Appended {
 pub struct GroupStatus {
     /// The group's name.
     pub name: String,
-    /// The first position the log has, or the next one if it is empty.
+    /// The position of the log's first entry. For an empty log, the position that the next entry will get.
     pub first_position: u64,
-    /// The last position in the log; 0 if it never had one.
+    /// The position of the log's last entry, or 0 if the log never had an entry.
     pub last_position: u64,
-    /// The last position that was applied here.
+    /// The position of the last entry that this node has applied to its state machine.
     pub applied: u64,
     /// The last log position that is included in the durable snapshot.
     pub watermark: u64,
@@ -64,7 +64,7 @@ pub struct GroupStatus {
     pub failure: Option<Error>,
 }
 
-/// One group on this node.
+/// This node's replica of one Raft group.
 pub struct Group {
     raft: Raft,
     log: Arc<GroupLog>,
@@ -98,7 +98,7 @@ impl Group {
         self.store.space.as_ref().is_some_and(|space| space.is_full())
     }
 
-    #[allow(clippy::too_many_arguments)] // Made in one place, from what that place has.
+    #[allow(clippy::too_many_arguments)] // Only `Host::start` calls this, and it has all these values at hand.
     pub(crate) fn new(
         raft: Raft,
         log: Arc<GroupLog>,
@@ -179,11 +179,11 @@ impl Group {
         }
     }
 
-    /// Takes a snapshot of the state machine, makes it durable, then lets the log forget entries
-    /// up to `watermark`, as far as the snapshot covers them.
+    /// Takes a snapshot of the state machine and makes it durable. Then deletes the log entries up to `watermark`, but
+    /// only those that the snapshot covers.
     ///
-    /// For a partition the snapshot must not run ahead of the catalog: a follower that comes back
-    /// after the trim gets the snapshot and never those entries. Trims this node only.
+    /// A partition's snapshot must cover only entries whose flush is committed to the catalog, because a follower that
+    /// returns after the trim gets the snapshot instead of those entries. The call trims only this node's log.
     pub async fn trim(&self, watermark: u64) -> Result<(), Error> {
         if let Some(error) = self.log.failure() {
             return Err(error);
@@ -232,7 +232,7 @@ impl Group {
     pub async fn failed(&self) -> Error {
         let stored = self.store.core().progress.failed.notified();
         tokio::pin!(stored);
-        // Register the waiter first, so that no later failure is missed.
+        // Subscribe to failure notifications before checking for a failure, so that a failure in between is not missed.
         stored.as_mut().enable();
         if let Some(known) = self.log.failure() {
             return known;
@@ -290,7 +290,8 @@ impl Group {
         &self.raft
     }
 
-    /// Initializes the group if this node is the founder. Takes leadership if it is the only member.
+    /// Initializes a new group if this node is its founder, the member with the lowest id. If this node is the only
+    /// member, it also takes leadership.
     pub(crate) async fn join(
         self: &Arc<Self>,
         members: &BTreeMap<NodeId, String>,
@@ -320,8 +321,8 @@ impl Group {
         }
     }
 
-    /// If the founder is down, the other members initialize the group after staggered delays. It is safe if two do so,
-    /// since they use the same member list.
+    /// Initializes the group after a delay, in case the founder (the member with the lowest id) is down. Each member
+    /// uses a different delay. Two members can safely both initialize the group, since they use the same member list.
     fn found_in_the_founders_stead(self: &Arc<Self>, members: BTreeMap<NodeId, String>) {
         let rank = members.keys().position(|id| *id == self.node).unwrap_or(0) as u32;
         let patience = self.leader_wait * 3 * rank.max(1);
@@ -339,7 +340,7 @@ impl Group {
         .detach();
     }
 
-    /// Converts a fatal openraft error for callers.
+    /// Converts a fatal openraft error to this crate's error type.
     pub(crate) fn fatal(&self, error: Fatal) -> Error {
         explain(&self.log, error)
     }
@@ -374,8 +375,8 @@ impl Group {
         }
     }
 
-    /// Waits for a running or just finished election. If this node wins, the append can be retried. Otherwise the error
-    /// names the leader.
+    /// Waits for the result of a current or recent election. Returns `Ok` if this node wins, so that the caller can
+    /// retry its append. Otherwise returns an error that names the leader, if one is known.
     async fn wait_to_lead(&self, forward: ForwardToLeader<TypeConfig>) -> Result<(), Error> {
         let not_leader = |leader| Error::NotLeader { group: self.name().to_owned(), leader };
         if let Some(leader) = forward.leader_id.filter(|leader| *leader != self.node) {

@@ -37,7 +37,7 @@ impl StateKey {
         [group.as_bytes(), self.suffix()].concat()
     }
 
-    /// Returns the key's suffix.
+    /// Returns the part of the database key that follows the group's name.
     pub fn suffix(self) -> &'static [u8] {
         match self {
             Self::Vote => b"\0v",
@@ -62,7 +62,7 @@ struct State {
     committed_unsaved: bool,
     /// The last entry that is deleted because a snapshot covers it.
     purged: Option<LogId>,
-    /// The position at which the log starts, even if it is empty. It follows `purged`, and is 0 in a new log.
+    /// The position at which the log starts, even if it is empty: the position after `purged`, or 0 in a new log.
     first: u64,
     /// The last entry, or `purged` if there is none.
     last: Option<LogId>,
@@ -215,7 +215,7 @@ impl GroupLog {
         state.evict();
     }
 
-    /// Removes entries from a position on; they were never acknowledged.
+    /// Removes the entries at and after position `from`. These entries were never acknowledged.
     pub fn truncate(self: &Arc<Self>, from: u64) -> io::Result<()> {
         let mut state = self.state.lock();
         let (from, to) = (from.max(state.first), state.next());
@@ -286,7 +286,7 @@ impl GroupLog {
         if std::mem::take(&mut state.committed_unsaved) { state.committed } else { None }
     }
 
-    /// Writes the commit position, so that the next start need not wait for it.
+    /// Writes the commit position to disk, so that after a restart the node need not wait to learn it from a leader.
     pub async fn flush_committed(self: &Arc<Self>) -> io::Result<()> {
         let Some(committed) = self.take_unsaved_committed() else { return Ok(()) };
         let mut value = Vec::new();
@@ -387,8 +387,8 @@ impl GroupLog {
         Ok(found)
     }
 
-    /// Reads consecutive entries from disk. Stops after the entry that exceeds `max_bytes`, which the caller can detect
-    /// from `bytes`.
+    /// Reads consecutive entries from disk, and adds their sizes to `bytes`. Stops when `bytes` exceeds `max_bytes`, so
+    /// the caller can compare the two to see whether the limit ended the read.
     fn read_disk(&self, start: u64, end: u64, max_bytes: usize, bytes: &mut usize) -> Result<Vec<Entry>, Error> {
         let mut entries: Vec<Entry> = Vec::new();
         let mut expected = start;

@@ -61,7 +61,7 @@ impl Host {
         self.node
     }
 
-    /// Returns the store the groups are on.
+    /// Returns the store that holds the logs of this node's groups.
     pub fn store(&self) -> &Arc<Store> {
         &self.store
     }
@@ -95,7 +95,7 @@ impl Host {
             Ok(group) => {
                 self.groups.0.lock().insert(options.name, group.clone());
                 if let Err(error) = group.join(&options.members, options.bootstrap).await {
-                    // Return the first error, which is more useful than any that it causes.
+                    // Ignore a shutdown error. It would only be a consequence of the join error, which is more useful.
                     let _ = group.shutdown().await;
                     return Err(error);
                 }
@@ -116,7 +116,7 @@ impl Host {
         self.store.drop_group(name)
     }
 
-    /// Shuts all groups down, handing over those this node leads.
+    /// Shuts all groups down. Each group that this node leads first transfers leadership to another member.
     pub async fn shutdown(&self) -> Result<(), Error> {
         let groups = self.groups();
         let ends = futures::future::join_all(groups.iter().map(|group| group.shutdown())).await;

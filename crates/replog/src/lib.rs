@@ -5,12 +5,15 @@
 //! ingester uses: append a batch, read from a position, trim to the watermark, and find the leader. Entries are applied
 //! to a [`StateMachine`], such as a partition's head or the metadata.
 //!
-//! The story of a write: `Group::append -> openraft -> log_storage -> writer (fsync) -> quorum ->
-//! machine -> StateMachine::apply -> Appended`. The story of a start: `Store::open ->
-//! Host::open_group -> StateMachine::restore (watermark) -> StateMachine::apply (the rest)`.
+//! The path of a write:
+//! `Group::append -> openraft -> log_storage -> writer (fsync) -> quorum -> machine -> StateMachine::apply ->
+//! Appended`.
 //!
-//! Absent on purpose: sockets (a [`Transport`] carries opaque bytes), the meaning of a payload,
-//! changes of membership (partitions never move), chunked snapshots.
+//! The steps at startup:
+//! `Store::open -> Host::open_group -> StateMachine::restore (snapshot) -> StateMachine::apply (later entries)`.
+//!
+//! By design, the crate opens no sockets (a [`Transport`] carries opaque bytes) and does not interpret payloads. It
+//! supports neither membership changes (partitions never move) nor sending snapshots in chunks.
 
 mod codec;
 mod disk;

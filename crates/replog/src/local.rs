@@ -1,5 +1,5 @@
-//! A transport between hosts in one process, for tests and for a node that is alone. Links can be
-//! cut.
+//! A transport between hosts in one process, for tests and for single-node setups. A test can cut the link between two
+//! hosts to simulate a network failure.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Weak};
@@ -14,7 +14,7 @@ use crate::{Host, NodeId, RpcKind, Transport, TransportError};
 #[derive(Default)]
 pub struct LocalNetwork {
     hosts: RwLock<HashMap<NodeId, Weak<Host>>>,
-    /// Pairs of nodes that cannot reach each other, the smaller number first.
+    /// Pairs of nodes that cannot reach each other. Each pair has the smaller node id first.
     cut: RwLock<HashSet<(NodeId, NodeId)>>,
 }
 

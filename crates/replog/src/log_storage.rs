@@ -31,7 +31,7 @@ impl LogStorage {
     }
 }
 
-/// Reads on a thread that may block, unless the entries are in memory.
+/// Reads the log entries in `start..end`. Uses a blocking thread unless all of them are in memory.
 pub(crate) async fn read(log: &Arc<GroupLog>, start: u64, end: u64, max_bytes: usize) -> Result<Vec<Entry>, Error> {
     if !log.is_on_disk(start, end) {
         return log.read(start, end, max_bytes);
@@ -68,8 +68,8 @@ impl RaftLogReader<TypeConfig> for LogStorage {
         Ok(self.log.vote())
     }
 
-    /// Limits by bytes, not by count, so that the entries for a lagging follower fit in one message. Always returns the
-    /// first entry, if it exists.
+    /// Reads entries for a follower. The limit is in bytes, not in entries, so that they fit in one message even if the
+    /// follower is far behind. Always returns the first entry, if it exists.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
         Ok(read(&self.log, start, end, self.max_message_bytes).await?)
     }

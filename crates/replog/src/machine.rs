@@ -34,7 +34,7 @@ pub(crate) struct Applier {
     /// The last entry in the durable snapshot. The lock is held while a snapshot is taken or installed.
     saved: tokio::sync::Mutex<Option<LogId>>,
     watermark: AtomicU64,
-    /// The snapshot that a trim has taken. openraft gets it the next time it asks for a snapshot.
+    /// The snapshot that `Group::trim` has just taken. openraft gets it the next time it asks for a snapshot.
     prepared: Mutex<Option<RaftSnapshot>>,
 }
 
@@ -72,8 +72,8 @@ impl Applier {
         self.watermark.load(Ordering::Acquire)
     }
 
-    /// Takes a durable snapshot, unless an earlier one covers as much. Returns the last entry that is covered, or
-    /// `None` if no entry is covered yet.
+    /// Takes a durable snapshot, unless the previous snapshot already covers the same entries. Returns the last entry
+    /// that a snapshot covers, or `None` if no entry is covered yet.
     pub async fn prepare_snapshot(&self) -> Result<Option<LogId>, Error> {
         let taken = self.take_snapshot().await?;
         let covered = taken.as_ref().and_then(|s| s.meta.last_log_id);
@@ -96,7 +96,8 @@ impl Applier {
         let taken = taken.map_err(|e| self.refused(e))?;
         let beyond_marks = applied.is_none_or(|id| taken.position > id.index);
         let last = if !beyond_marks && last_payload.is_none_or(|last| taken.position >= last) {
-            // The snapshot covers all payloads. Only internal entries follow, so cover those too.
+            // The snapshot includes every applied payload. Any later applied entries are Raft's internal ones, so the
+            // snapshot can count as covering them too.
             applied
         } else if taken.position == 0 {
             None

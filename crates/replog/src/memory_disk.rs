@@ -226,7 +226,7 @@ impl Disk for MemoryHandle {
         end: u64,
         visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), DiskError> {
-        // The visitor takes its own locks, so do not call it under this lock.
+        // `visit` takes its own locks, so do not call it while holding the disk's lock.
         let mut next = start;
         loop {
             let found = self.read(family, |entries| {

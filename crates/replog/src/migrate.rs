@@ -13,7 +13,7 @@ use crate::states::Db;
 /// The approximate size limit of one write during the migration, in bytes.
 const WRITE_BYTES: usize = 4 << 20;
 
-/// Moves all entries into segments. After an interruption, it restarts with the remaining families.
+/// Moves all entries from RocksDB into segments. If it is interrupted, the next start moves the remaining groups.
 pub(crate) fn migrate(path: &Path, disk: &SegmentDisk, writer: &mut Writer) -> Result<(), Error> {
     let names = Db::list_cf(&Options::default(), path).map_err(|e| Error::storage(&path.display().to_string(), e))?;
     for name in names.into_iter().filter(|name| name != DEFAULT_COLUMN_FAMILY_NAME) {

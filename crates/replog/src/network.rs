@@ -30,7 +30,7 @@ pub(crate) struct Network {
     /// The members' current addresses. The log may hold older ones.
     pub addrs: BTreeMap<NodeId, String>,
     pub options: HostOptions,
-    /// The maximum delay of a commit notification, while it waits for entries to be sent with.
+    /// How long the leader may delay telling a follower of a commit, in order to send it along with new entries.
     pub commit_linger: Duration,
 }
 
@@ -97,8 +97,8 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         self.call(RpcKind::Append, rpc.encode(), limit).await
     }
 
-    /// Sends one message at a time, like openraft's default. A commit-only message waits for entries that can carry the
-    /// commit.
+    /// Sends one message at a time, like openraft's default. A message that only announces a commit is delayed, so that
+    /// a following message with entries can announce the commit instead.
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
@@ -141,8 +141,8 @@ impl RaftNetworkV2<TypeConfig> for Peer {
 /// Delays messages without entries for up to `linger`. Drops such a message if the next one continues the same log with
 /// the same or a later commit. The response to the next message then acknowledges both.
 ///
-/// openraft notifies followers of a commit at once, in a separate message unless entries are waiting. That doubles the
-/// messages for most entries, and most groups' followers do not need it.
+/// openraft notifies followers of a commit at once, in a separate message unless entries are waiting. Most entries then
+/// cost two messages, although the followers of most groups do not need to learn of commits so early.
 fn join_commits<S>(input: S, linger: Duration) -> impl Stream<Item = AppendRequest> + 'static
 where
     S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,

@@ -20,8 +20,8 @@ pub struct StoreOptions {
     pub tail_cache_bytes: usize,
     /// The size limit for the entries in one write and sync, in bytes.
     pub max_write_bytes: usize,
-    /// Under load, the writer waits at most this long for more appends to share one sync. A single append is written at
-    /// once.
+    /// Under load, the writer waits at most this long for more appends to share one sync. Without concurrent appends,
+    /// the writer does not wait.
     pub linger: Duration,
     /// Whether to bypass the page cache when writing entries. `None` bypasses it if the file system supports that.
     pub direct_io: Option<bool>,
@@ -100,8 +100,8 @@ impl HostOptions {
 pub struct GroupOptions {
     /// The group's name, the same on all its nodes.
     pub name: String,
-    /// The nodes that keep the group and the addresses they are reached at. The nodes are fixed
-    /// when the group is founded; addresses may change with a restart.
+    /// The ids and addresses of the group's nodes. The set of nodes is fixed when the group is created. Addresses may
+    /// change with a restart.
     pub members: BTreeMap<NodeId, String>,
     /// Initialize the group if it does not exist. All members may set this if their member lists agree. The member with
     /// the lowest id initializes the group, and the others wait for it. Otherwise they would all start elections at

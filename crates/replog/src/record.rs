@@ -1,16 +1,16 @@
-//! How one entry is stored and sent: a header with version, kind, term and leader, a checksum over
-//! everything, then the payload as it is.
+//! The format of a record, which is one log entry encoded for the disk and the network. A record has a header, a
+//! checksum, and the unchanged payload.
 //!
 //! | bytes | what |
 //! |---|---|
 //! | 0 | version, 1 |
 //! | 1 | kind: 0 blank, 1 payload, 2 membership |
 //! | 2..10 | term of the leader that appended it |
-//! | 10..18 | number of that leader |
-//! | 18..22 | crc32c over the position, the bytes before and the bytes after |
+//! | 10..18 | node id of that leader |
+//! | 18..22 | crc32c over the entry's log position and all other bytes of the record |
 //! | 22.. | the payload |
 //!
-//! Numbers are little-endian. The position is the key; only the checksum covers it here.
+//! Numbers are little-endian. The log position is the record's key, so it is checksummed but not stored in the record.
 
 use bytes::{BufMut, Bytes};
 
@@ -36,7 +36,7 @@ pub(crate) fn stored_len(entry: &Entry) -> usize {
         }
 }
 
-/// Appends the record of an entry to a buffer.
+/// Encodes an entry and appends the bytes to a buffer.
 pub(crate) fn encode(entry: &Entry, out: &mut Vec<u8>) {
     if let Some(record) = received(entry) {
         return out.put_slice(record);
@@ -69,7 +69,7 @@ pub(crate) fn received(entry: &Entry) -> Option<&Bytes> {
     }
 }
 
-/// Reads the record stored at a position; the payload is a slice of it.
+/// Decodes the entry at log position `index`. The entry's payload is a slice of `record`, not a copy.
 pub(crate) fn decode(index: u64, record: Bytes) -> Result<Entry, Malformed> {
     if record.len() < BODY_AT {
         return Err(Malformed::Short);

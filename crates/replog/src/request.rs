@@ -1,10 +1,10 @@
-//! The code that both writers share: requests from groups, combining a round of requests into one batch, and reporting
-//! the result. The writers differ only in how they wait and sync.
+//! The code that the segment writer and the simulated disk's writer share. A writer collects the waiting requests of
+//! all groups into a round, writes the round as one batch, and reports the result. The two writers differ only in how
+//! they wait and sync.
 //!
-//! Order is kept: requests are written in the order in which they were sent, so a group's append
-//! after its truncation lands after it. A failed write is permanent: nothing after it is
-//! acknowledged. The queue needs no bound of its own: a group has a bounded number of bytes under
-//! way, and waits for them.
+//! Requests are written in the order in which they were sent, so an append never overtakes an earlier truncation. After
+//! a failed write, no request is acknowledged again. The request queue needs no size limit, because each group limits
+//! its bytes in flight and waits when it reaches that limit.
 
 use std::io;
 #[cfg(test)]
@@ -98,7 +98,7 @@ impl Progress {
         }
     }
 
-    /// Reports a round's result to the groups.
+    /// Reports the result of a write to every group that had a request in it.
     pub fn conclude(&self, round: Vec<Request>, result: &Result<(), String>) {
         if let Err(message) = result {
             tracing::error!(%message, "the log cannot be written; no more appends are taken");
@@ -131,7 +131,8 @@ impl Request {
         }
     }
 
-    /// Notifies the group. Rounds complete in order, as openraft's flush watermark requires.
+    /// Reports the write's result to the group. Requests complete in order, because openraft takes a completed append
+    /// to mean that all earlier entries are on disk too.
     fn complete(self, result: &Result<(), String>) {
         let result = result.as_ref().map(|_| ()).map_err(|e| io::Error::other(e.clone()));
         match self {

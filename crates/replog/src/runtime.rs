@@ -1,5 +1,5 @@
-//! openraft's runtime: Tokio, with tasks and randomness from the seam, so that a simulation
-//! decides when elections start.
+//! openraft's async runtime. It is Tokio, except that tasks and random numbers come from the `seam` crate, so that a
+//! simulation controls when elections start.
 
 // openraft deprecated its Tokio runtime in favor of another crate, but the feature `tokio-rt` still provides it.
 #![allow(deprecated)]

@@ -15,7 +15,7 @@ use rustix::fs::{FallocateFlags, fallocate, fstatvfs};
 
 /// The maximum size of the reserved disk space. On a small disk, a quarter of the disk is reserved.
 const MAX_RESERVE: u64 = 64 << 20;
-/// This last part of the reserve is released only to let a process start.
+/// Once the reserve file has shrunk to this many bytes, it shrinks further only to let a process start.
 const LAST_RESERVE: u64 = 4 << 20;
 const FILE: &str = "reserve";
 
@@ -28,7 +28,7 @@ pub(crate) struct Space {
 
 struct State {
     full: bool,
-    /// Bytes that were admitted, and are not written yet.
+    /// The bytes of disk space that appends have claimed but not yet written.
     claimed: u64,
 }
 
@@ -70,12 +70,12 @@ impl Space {
         MAX_RESERVE.min(self.total / 4)
     }
 
-    /// With less free space than this, the disk counts as full.
+    /// Returns the number of free bytes below which the disk counts as full.
     fn low(&self) -> u64 {
         self.reserve() / 4
     }
 
-    /// Restores the full reserve, if that leaves enough free space.
+    /// Grows the reserve file back to its full size. Returns false instead if that would leave too little free space.
     fn refill(&self) -> bool {
         let is_enough = free(&self.file) + size(&self.file) >= self.reserve() + 2 * self.low();
         if is_enough && let Err(error) = fallocate(&self.file, FallocateFlags::empty(), 0, self.reserve()) {

@@ -20,7 +20,7 @@ pub struct Payload {
     /// The decoded form, kept on the appending node so that the leader need not decode the bytes again. `None` after
     /// replay or replication.
     pub decoded: Option<Arc<dyn Any + Send + Sync>>,
-    /// The record that contained `bytes`, if any. It is stored without re-encoding.
+    /// The whole encoded entry, if the payload came from the leader or from disk. It saves encoding the entry again.
     pub(crate) record: Option<Bytes>,
 }
 
@@ -49,7 +49,7 @@ impl fmt::Display for Payload {
     }
 }
 
-/// State that covers every entry up to a position.
+/// A state machine's state after applying every entry up to a log position.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Snapshot {
     /// The last log position that the snapshot covers. 0 means that it covers nothing.
@@ -61,14 +61,14 @@ pub struct Snapshot {
 
 /// The state that a group's entries are applied to, on every node of the group.
 ///
-/// It lives in memory: after a start the log calls [`restore`](Self::restore) with the last
-/// trimmed snapshot, if there is one, and then [`apply`](Self::apply) for everything beyond it.
+/// The state lives in memory. At startup, the log calls [`restore`](Self::restore) with the last durable snapshot, if
+/// there is one. It then calls [`apply`](Self::apply) for each entry after the snapshot.
 pub trait StateMachine: Send + Sync + 'static {
     /// Applies one committed entry and returns the response for the appender.
     ///
-    /// Called once per entry in position order, never concurrently for one group. Positions have
-    /// gaps: the log's own entries consume positions but are not given. Runs on an async worker,
-    /// so it must not wait for I/O.
+    /// The log calls this once per entry in position order, never concurrently for one group. Positions have gaps,
+    /// because Raft's internal entries are not passed in. The call runs on an async worker, so it must not wait for
+    /// I/O.
     fn apply(&self, position: u64, payload: &Payload) -> Bytes;
 
     /// Returns the state up to a position. A partition returns its watermark, and meta returns its full state.

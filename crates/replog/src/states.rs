@@ -25,8 +25,9 @@ const MIB: usize = 1 << 20;
 /// The database. It is written only through [`States::put`].
 pub(crate) struct States {
     db: Db,
-    /// Holds the sequence number of the last synced write. RocksDB treats damage in its log as a torn last write and
-    /// drops everything after it. This number distinguishes the two cases. It may lag, so it needs no sync of its own.
+    /// A file with the sequence number of the last synced write. RocksDB treats any damage in its write-ahead log as an
+    /// incomplete last write, and drops everything after it. At startup, this number shows whether RocksDB dropped
+    /// synced writes. An outdated number causes no false alarm, so the file is not synced.
     synced: Mutex<File>,
     pub space: Arc<Space>,
 }
@@ -40,7 +41,7 @@ impl Deref for States {
 }
 
 impl States {
-    /// Writes a batch. With `sync`, it and all earlier ones are durable afterwards.
+    /// Writes a batch. With `sync`, this batch and all earlier batches are durable when the call returns.
     pub fn put(&self, batch: WriteBatch, sync: bool) -> io::Result<()> {
         let synced = self.synced.lock();
         self.space.retry_while_full(|| {

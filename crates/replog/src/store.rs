@@ -21,7 +21,7 @@ use crate::segments::{SegmentDisk, Writer};
 use crate::space::Space;
 use crate::{Error, StoreOptions, states};
 
-/// The logs of one node: segments that its groups share, one writer thread.
+/// Stores the logs of one node. All groups share its segment files and its single writer thread.
 ///
 /// Dropping the store stops the writer after the queued requests. Groups that are still open then fail.
 pub struct Store {
@@ -31,7 +31,7 @@ pub struct Store {
     /// Tracks the free disk space. `None` on a simulated disk.
     pub(crate) space: Option<Arc<Space>>,
     open: Mutex<HashSet<String>>,
-    /// The thread that writes segments; a simulated disk is written by a task that ends by itself.
+    /// The thread that writes segments. `None` for a simulated disk, whose writer is a task that ends by itself.
     writer: Mutex<Option<JoinHandle<()>>>,
 }
 
@@ -41,7 +41,7 @@ pub(crate) struct StoreCore {
     pub progress: Arc<Progress>,
     pub tail_total: Arc<AtomicUsize>,
     pub tail_budget: usize,
-    /// Gives a request to the writer; false if the writer has ended.
+    /// Sends a request to the writer. Returns false if the writer has stopped.
     requests: Box<dyn Fn(Request) -> bool + Send + Sync>,
 }
 
@@ -131,7 +131,7 @@ impl Store {
         }
     }
 
-    /// Opens or creates a group's log. `keep_tail` keeps recent entries in memory for other readers.
+    /// Opens or creates a group's log. With `keep_tail`, recent entries stay cached in memory after they are applied.
     pub(crate) fn open_log(&self, name: &str, keep_tail: bool) -> Result<Arc<GroupLog>, Error> {
         let mut open = self.open.lock();
         if open.contains(name) {
@@ -173,7 +173,7 @@ impl StoreCore {
 
 impl Drop for Store {
     fn drop(&mut self) {
-        // Sending fails only if the thread has already ended.
+        // Ignore the error: sending fails only if the writer has already stopped.
         let _ = self.core.send(Request::Stop);
         if let Some(writer) = self.writer.lock().take()
             && writer.join().is_err()

@@ -29,7 +29,7 @@ impl Tail {
         self.bytes
     }
 
-    /// Returns the first position held, or `None` if empty.
+    /// Returns the position of the oldest entry in memory, or `None` if there is none.
     pub fn first(&self) -> Option<u64> {
         self.entries.front().map(|e| e.log_id.index)
     }
@@ -61,8 +61,8 @@ impl Tail {
         }
     }
 
-    /// Evicts entries to stay within the memory budget. Only entries before `end` qualify, which are synced and
-    /// applied.
+    /// Evicts entries to stay within the memory budget. It evicts only entries before position `end`, because later
+    /// entries may not be synced and applied yet.
     pub fn evict_before(&mut self, end: u64) {
         while self.first().is_some_and(|first| first < end)
             && (!self.keep || self.total.load(Ordering::Relaxed) > self.budget)

@@ -5,7 +5,7 @@ use bytes::Bytes;
 
 use crate::NodeId;
 
-/// The kind of a request. The number is part of the protocol.
+/// The kind of a request. Each variant's number is sent over the network, so it is part of the protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum RpcKind {
@@ -35,7 +35,7 @@ impl RpcKind {
     }
 }
 
-/// Why a message had no answer.
+/// Why a call to another node failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum TransportError {
     /// The node could not be reached. The sender waits briefly before the next attempt.

@@ -23,7 +23,7 @@ fn nothing_acknowledged_is_lost_on_a_simulated_disk() {
     survive_crashes(&Disk::memory());
 }
 
-/// Runs for a while, then drops everything in the middle of the work.
+/// Crashes a node repeatedly during appends, and checks after each restart that no acknowledged entry is lost.
 fn survive_crashes(disk: &Disk) {
     let acked: Arc<Mutex<BTreeSet<(u64, String)>>> = Arc::default();
     let watermark = Arc::new(AtomicU64::new(0));

@@ -1,4 +1,4 @@
-//! The contract of a log on one node: append, read, trim, start again.
+//! Tests a log on a single node: appending, reading, trimming and restarting.
 #![allow(clippy::unwrap_used, clippy::disallowed_methods)]
 
 mod kit;
@@ -220,7 +220,7 @@ async fn a_group_of_one_confirms_what_it_has_applied(disk: fn() -> Disk) {
         let state = Recorder::new();
         let group = host.open_group(alone("logs-0"), state.clone()).await.unwrap();
         let confirmed = async {
-            // The call fails until the node is the leader.
+            // Retry, because `confirm_leader` fails until the node has been elected.
             while let Err(error) = group.confirm_leader().await {
                 assert!(matches!(error, Error::NotLeader { .. }), "{error}");
                 tokio::task::yield_now().await;

@@ -48,7 +48,7 @@ pub async fn sleep(duration: Duration) {
     tokio::time::sleep(duration).await;
 }
 
-/// Waits for a future, at most this long.
+/// Waits for a future. Returns an error if it does not finish within `duration`.
 pub async fn timeout<F: Future>(duration: Duration, future: F) -> Result<F::Output, Elapsed> {
     tokio::time::timeout(duration, future).await
 }
@@ -84,8 +84,8 @@ pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
     tokio::task::spawn_blocking(work).await.ok()
 }
 
-/// Runs long work on this worker thread, while its other tasks move to another worker. Call it only inside a task of a
-/// multi-threaded runtime, or in a simulation.
+/// Runs long work on the current thread, after Tokio has moved the thread's other tasks to another worker. Call this
+/// only inside a task of a multi-threaded runtime, or in a simulation.
 pub fn in_place<T>(work: impl FnOnce() -> T) -> T {
     if is_simulated() { work() } else { tokio::task::block_in_place(work) }
 }
@@ -109,7 +109,7 @@ impl<T> Task<T> {
         }
     }
 
-    /// Aborts the task and waits until its state is dropped.
+    /// Aborts the task and waits until the task has dropped everything that it owns.
     pub async fn stop(self) {
         if let Some(handle) = &self.handle {
             handle.abort();
@@ -117,7 +117,7 @@ impl<T> Task<T> {
         self.join().await;
     }
 
-    /// Lets the task run to completion without an owner.
+    /// Drops this handle without aborting the task, which continues in the background.
     pub fn detach(mut self) {
         self.handle = None;
     }

@@ -1,4 +1,4 @@
-//! A process of a simulated cluster: tasks that die together, and a wall clock of their own.
+//! A simulated process: a set of tasks that are killed together and share their own wall clock.
 //!
 //! A task inherits the process of the task that spawned it. Processes exist only in simulations.
 
@@ -29,28 +29,28 @@ pub struct Process {
 #[derive(Debug, Default)]
 struct Tasks {
     handles: Vec<AbortHandle>,
-    /// Ended tasks are forgotten when there are this many handles.
+    /// When the list `handles` reaches this length, the handles of finished tasks are removed to limit its growth.
     prune_at: usize,
 }
 
 impl Process {
-    /// Creates a process with no tasks and no clock error.
+    /// Creates a process with no tasks, whose wall clock shows the simulation's exact time.
     pub fn new() -> Arc<Self> {
         Arc::default()
     }
 
-    /// Returns the process whose task runs now.
+    /// Returns the simulated process that the calling task belongs to, if any.
     pub fn current() -> Option<Arc<Process>> {
         CURRENT.with_borrow(Clone::clone)
     }
 
-    /// Starts a task of this process on the current Tokio runtime. In a dead process it ends at once.
+    /// Starts a task of this process on the current Tokio runtime. If the process was killed, the task is aborted.
     pub fn start<F>(self: &Arc<Self>, future: F) -> JoinHandle<F::Output>
     where
         F: Future + Send + 'static,
         F::Output: Send + 'static,
     {
-        #[allow(clippy::disallowed_methods)] // This is the seam.
+        #[allow(clippy::disallowed_methods)] // This crate wraps `tokio::spawn` for all other crates.
         let handle = tokio::spawn(InProcess { future: Some(future), process: self.clone() });
         if self.is_dead() {
             handle.abort();
@@ -65,7 +65,7 @@ impl Process {
         handle
     }
 
-    /// Ends all tasks where they are, as a power cut does: none of them runs another step.
+    /// Aborts all tasks of the process at once, as a power cut would. None of them is polled again.
     pub fn kill(&self) {
         self.dead.store(true, Ordering::Relaxed);
         let tasks = std::mem::take(&mut self.tasks.lock().handles);
@@ -88,7 +88,7 @@ impl Process {
 }
 
 pin_project! {
-    /// A future that runs as a part of a process.
+    /// Wraps a future so that its simulated process is the current process whenever the future is polled or dropped.
     #[derive(Debug)]
     pub struct InProcess<F> {
         #[pin]
@@ -114,13 +114,13 @@ impl<F: Future> Future for InProcess<F> {
         let _entered = Entered::enter(this.process.clone());
         match this.future.as_pin_mut() {
             Some(future) => future.poll(cx),
-            // The future is taken out only on drop.
+            // This case cannot happen: only the wrapper's destructor sets `future` to `None`.
             None => Poll::Pending,
         }
     }
 }
 
-/// Restores the previous process when dropped, even after a panic.
+/// A guard that sets the thread's current process. Dropping it restores the previous process, even during a panic.
 struct Entered {
     before: Option<Arc<Process>>,
 }
@@ -152,7 +152,7 @@ mod tests {
         let process = Process::new();
         let counted = steps.clone();
         let _main = process.start(async move {
-            // A detached task, spawned by another task.
+            // Killing the process must also stop this task, although it is detached and was spawned by another task.
             spawn(async move {
                 loop {
                     counted.fetch_add(1, Ordering::Relaxed);
@@ -168,7 +168,7 @@ mod tests {
         sleep(Duration::from_secs(60)).await;
         assert_eq!(steps.load(Ordering::Relaxed), 4);
         assert!(process.start(async {}).await.is_err());
-        // The task's state has been dropped.
+        // The killed task has dropped its reference to the counter.
         assert_eq!(Arc::strong_count(&steps), 1);
     }
 

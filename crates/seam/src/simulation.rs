@@ -1,4 +1,4 @@
-//! A thread's simulation: a wall clock that follows Tokio's, and random numbers from a seed.
+//! The per-thread state of a simulation: a wall clock that advances with Tokio's clock, and seeded random numbers.
 
 use std::cell::RefCell;
 
@@ -41,7 +41,7 @@ pub fn is_simulated() -> bool {
     SIMULATION.with_borrow(Option::is_some)
 }
 
-/// Returns the simulation's wall clock as the running process reads it, if there is a simulation.
+/// Returns the simulated wall-clock time plus the current process's clock error, or `None` outside a simulation.
 pub(crate) fn wall_clock() -> Option<i64> {
     let true_time = SIMULATION
         .with_borrow(|simulation| simulation.as_ref().map(|s| s.epoch.saturating_add(nanos(s.start.elapsed()))))?;
@@ -53,7 +53,7 @@ pub(crate) fn wall_clock() -> Option<i64> {
 pub(crate) fn draw() -> Option<u64> {
     SIMULATION.with_borrow_mut(|simulation| {
         let simulation = simulation.as_mut()?;
-        // SplitMix64: one addition per draw, any seed will do.
+        // The generator is SplitMix64, which advances its state with one addition and works with any seed.
         simulation.state = simulation.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = simulation.state;
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -1,5 +1,5 @@
-//! Bugs that are injected to prove that the oracles find them. Each wraps a role from outside, so the role's code is
-//! unchanged.
+//! Bugs that are injected to prove that the invariant checks find them. Each bug wraps a role from outside, so the
+//! role's code is unchanged.
 
 use std::str::FromStr;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ pub enum Bug {
     None,
     /// An ingester acks a batch when it has it in memory, and appends it afterwards.
     AckBeforeQuorum,
-    /// A flush is committed a second time, under another name and for the next positions.
+    /// A flush is committed a second time, with copies of its blocks and for the next log position.
     FlushTwice,
     /// A flush is committed although its object is not in the store.
     CommitWithoutObject,
@@ -105,7 +105,7 @@ impl IngesterClient for Hasty {
     }
 }
 
-/// Commits a flush twice, or commits it without the uploaded object.
+/// A faulty meta client. After committing a flush, it sometimes commits it again or deletes the uploaded object.
 struct Forgetful {
     meta: Arc<dyn MetaClient>,
     objects: Arc<SimStore>,

@@ -21,7 +21,7 @@ use crate::roles::Servers;
 
 /// The timeout of a call, equal to the product's default.
 const CALL: Duration = Duration::from_secs(10);
-/// The most stream items in flight.
+/// The maximum number of items that a stream buffers between the server and the client.
 const WINDOW: usize = 16;
 
 /// A connection from one node to another.
@@ -80,7 +80,7 @@ impl Wire {
                         return;
                     }
                 }
-                // The reader may be gone.
+                // Ignore the error: the client may have dropped the stream already.
                 let _ = items.send(None).await;
             })
             .detach();
@@ -109,7 +109,7 @@ impl Wire {
     }
 }
 
-/// An ingester over the network.
+/// A client that calls an ingester over the simulated network.
 pub struct RemoteIngester(pub Wire);
 
 fn no_role(role: &str) -> RpcError {
@@ -128,7 +128,7 @@ fn meta(servers: &Servers) -> Result<Arc<dyn MetaClient>, RpcError> {
 impl IngesterClient for RemoteIngester {
     async fn append(&self, partition: &str, tenant: &TenantId, batch: EncodedBatch) -> Result<u64, RpcError> {
         let (partition, tenant) = (partition.to_owned(), tenant.clone());
-        // A real socket would not carry the decoded form.
+        // Drop the decoded copy of the batch, because a real network would carry only the encoded bytes.
         let batch = EncodedBatch { decoded: None, ..batch };
         let call = self.0.call(|servers| async move { ingester(&servers)?.append(&partition, &tenant, batch).await });
         self.0.limited(call).await
@@ -154,7 +154,7 @@ impl IngesterClient for RemoteIngester {
     }
 }
 
-/// A meta node over the network.
+/// A client that calls a meta node over the simulated network.
 pub struct RemoteMeta(pub Wire);
 
 #[async_trait]
@@ -173,7 +173,7 @@ impl MetaClient for RemoteMeta {
     }
 }
 
-/// The replicated log's messages over the network.
+/// Carries the replicated log's messages over the simulated network.
 pub struct LogWire {
     /// The simulated network.
     pub network: Arc<Network>,

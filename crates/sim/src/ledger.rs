@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bonghwa_testkit::generate::{Batch, Signal};
 use parking_lot::Mutex;
 
-/// The ids of the records of a run, by the table they belong to.
+/// The ids of the telemetry records that clients sent in a run, grouped by the SQL table of their signal.
 #[derive(Default)]
 pub struct Ledger {
     tables: Mutex<BTreeMap<&'static str, Known>>,

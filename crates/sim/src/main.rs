@@ -42,7 +42,7 @@ struct Arguments {
     quiet: bool,
 }
 
-/// How long one run may take before it is called stuck.
+/// The real time after which a run counts as stuck and is killed.
 const LONGEST: Duration = Duration::from_secs(120);
 
 fn main() -> Result<ExitCode> {
@@ -59,7 +59,7 @@ fn one(seed: u64, arguments: &Arguments) -> Result<ExitCode> {
     }
     let started = Instant::now();
     let plan = Plan { seed, bug: arguments.bug.unwrap_or_default(), print: !arguments.quiet };
-    // Use a new thread, because hash keys are drawn once per thread.
+    // Use a new thread, because Rust seeds hash maps once per thread, and that must happen after `entropy::begin`.
     let simulation = std::thread::Builder::new().name("simulation".to_owned()).stack_size(32 << 20).spawn(move || {
         entropy::begin();
         run(plan)

@@ -16,10 +16,11 @@ use crate::roles::{Role, address};
 /// How often a node sends a heartbeat to meta.
 const HEARTBEAT: Duration = Duration::from_secs(1);
 
-/// The incarnations on a node's disk, the newest first; written at once and never lost.
+/// The incarnations stored on a node's disk, newest first. The simulation makes them durable at once, so a crash never
+/// loses one.
 pub type Incarnations = Arc<Mutex<Vec<u64>>>;
 
-/// The identity of a process.
+/// The identity with which a node's process registers with meta.
 #[derive(Clone)]
 pub struct Member {
     name: String,
@@ -30,7 +31,7 @@ pub struct Member {
 }
 
 impl Member {
-    /// Creates the identity of a process that starts with this disk.
+    /// Creates the identity of a starting process. A node with state gets a new incarnation, which is added to `disk`.
     pub fn start(name: &str, zone: &str, role: Role, disk: Incarnations) -> Self {
         let incarnation = if role == Role::Front { 0 } else { seam::random() | 1 };
         if incarnation != 0 {
@@ -78,7 +79,7 @@ impl Member {
             roles: roles.iter().map(|role| (*role).to_owned()).collect(),
             state: v1::NodeState::Active.into(),
             incarnation: self.incarnation,
-            // Meta remembers whether the node is drained.
+            // Registering does not cancel a drain, because meta keeps the node's existing drain flag.
             drain: false,
         };
         let register = Kind::RegisterNode(v1::RegisterNode { node: Some(node), previous_incarnation });
@@ -91,7 +92,7 @@ impl Member {
         }
     }
 
-    /// Sends heartbeats. Returns the reason if another process takes over the identity.
+    /// Sends heartbeats to meta in a loop. Ends with an error if another process takes over this node's identity.
     pub async fn live(self, meta: Arc<dyn MetaClient>, view: Arc<ClusterView>) -> anyhow::Error {
         loop {
             let asked = seam::now();

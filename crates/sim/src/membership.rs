@@ -1,4 +1,4 @@
-//! Adds, drains and loses nodes while other faults are active.
+//! Adds, drains and destroys nodes while other faults are active.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,10 +12,10 @@ use crate::dice;
 use crate::roles::Role;
 use crate::world::World;
 
-/// How long an operator waits for a drain before asking for it again.
+/// How long the simulated operator waits for a drain to finish before requesting it again.
 const INSIST: Duration = Duration::from_secs(20);
 
-/// Adds an ingester, and drains or loses another. Returns when the leaving node holds no partition.
+/// Adds an ingester, then drains or destroys a random ingester. Returns when the leaving node holds no partition.
 pub async fn change(world: Arc<World>, really: bool) {
     if !really {
         return;
@@ -32,7 +32,7 @@ pub async fn change(world: Arc<World>, really: bool) {
         wait_until_replaced(&world, &leaving).await;
     } else {
         drain(&world, &leaving).await;
-        // A node that meta removed meanwhile returns as a new node, so repeat the drain.
+        // Repeat the drain request. Meta may have removed the node meanwhile, and it then rejoins as an undrained node.
         while seam::timeout(INSIST, wait_until_replaced(&world, &leaving)).await.is_err() {
             drain(&world, &leaving).await;
         }
@@ -66,7 +66,7 @@ fn is_rejected(result: &v1::CommandResult) -> bool {
     matches!(result.outcome, Some(v1::command_result::Outcome::Rejection(_)))
 }
 
-/// Waits until every meta node that runs has no partition with a replica on the node.
+/// Waits until all meta nodes are running, and none of their catalogs lists a partition replica on the named node.
 async fn wait_until_replaced(world: &World, name: &str) {
     let id = node_id(name);
     loop {

@@ -49,7 +49,7 @@ enum Fault {
     StoreOutage,
     /// The object store is slow.
     SlowStore,
-    /// An operator flushes everything.
+    /// An operator asks all ingesters to flush.
     Flush,
 }
 
@@ -84,7 +84,7 @@ fn draw() -> Fault {
     Fault::Crash
 }
 
-/// Injects faults until `end` is set. Waits until all have ended, and returns their number.
+/// Injects faults until `end` is set. Then waits until all faults are over, and returns how many were injected.
 pub async fn rage(world: Arc<World>, end: Arc<AtomicBool>) -> usize {
     let mut running = Vec::new();
     loop {

@@ -1,4 +1,4 @@
-//! The network between the nodes: calls take time, get lost, meet a dead process, or do not get through at all.
+//! The simulated network between the nodes. A call can be delayed, lost or blocked, or its target can be down.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -22,7 +22,7 @@ const SILENCE: Duration = Duration::from_secs(10);
 /// How a call failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CallError {
-    /// There was no connection: nothing was done.
+    /// No connection could be made, so the call was not executed.
     Unreachable,
     /// The connection broke: the call may have been executed.
     Broken,
@@ -33,7 +33,7 @@ pub enum CallError {
 pub struct Weather {
     /// The minimum and maximum latency.
     pub latency: (Duration, Duration),
-    /// The fraction of messages that take ten times as long.
+    /// The fraction of messages whose latency is multiplied by ten.
     pub stragglers: f64,
     /// The fraction of messages whose connection breaks.
     pub loss: f64,
@@ -59,7 +59,7 @@ struct State {
     cut: BTreeSet<(String, String)>,
 }
 
-/// A running process and what it serves.
+/// A running process and the services that other nodes can call on it.
 #[derive(Clone)]
 struct Site {
     process: Arc<Process>,
@@ -147,7 +147,7 @@ impl Network {
         self.trace.tick(from, to, 0);
         let (answer, answered) = oneshot::channel();
         let handler = site.process.start(async move {
-            // The caller may have stopped waiting.
+            // Ignore a failure to send the response, because the caller may have stopped waiting.
             let _ = answer.send(serve(site.servers).await);
         });
         let mut hang_up = HangUp { network: self, from, to, handler: Some(handler.abort_handle()) };
@@ -166,7 +166,8 @@ impl Network {
     }
 }
 
-/// Cancels the request when the caller is dropped, as HTTP/2 does, if the network lets the cancellation through.
+/// Aborts the server's request handler when the caller drops the call, as HTTP/2 does. If the link to the server is
+/// blocked, the handler keeps running.
 struct HangUp<'a> {
     network: &'a Network,
     from: &'a str,

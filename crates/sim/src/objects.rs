@@ -19,16 +19,16 @@ use parking_lot::Mutex;
 use crate::dice;
 use crate::trace::Trace;
 
-/// How the store behaves.
+/// The latency and failure rates of the simulated object store.
 #[derive(Clone, Copy, Debug)]
 pub struct StoreWeather {
     /// The shortest and the longest time of a request.
     pub latency: (Duration, Duration),
     /// The fraction of requests that fail without an effect.
     pub errors: f64,
-    /// The fraction of uploads that are done, but answered with an error.
+    /// The fraction of uploads that store the whole object but still return an error.
     pub lost_answers: f64,
-    /// The fraction of uploads that leave a part of the object and fail.
+    /// The fraction of uploads that store only a part of the object and return an error.
     pub torn: f64,
 }
 
@@ -59,12 +59,12 @@ impl SimStore {
         Arc::new(SimStore { objects: InMemory::new(), weather: Mutex::default(), trace })
     }
 
-    /// Sets how the store behaves.
+    /// Sets the store's latency and failure rates.
     pub fn set_weather(&self, weather: StoreWeather) {
         *self.weather.lock() = weather;
     }
 
-    /// Returns the underlying store, which the oracles read without faults.
+    /// Returns the underlying store, so that the invariant checks can read it without injected faults.
     pub fn objects(&self) -> &InMemory {
         &self.objects
     }
@@ -129,7 +129,7 @@ impl ObjectStore for SimStore {
     }
 
     fn delete_stream(&self, locations: BoxStream<'static, Result<Path>>) -> BoxStream<'static, Result<Path>> {
-        // A deletion that fails leaves an orphan, which is what a crash leaves too.
+        // Inject no faults into deletions. A failed deletion would only leave an orphan, and crashes already test that.
         self.objects.delete_stream(locations)
     }
 

@@ -1,4 +1,4 @@
-//! Reads the records back through the real query engine.
+//! Reads the telemetry records that clients sent, using the real query engine.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use futures::StreamExt;
 use crate::roles::Front;
 use crate::world::World;
 
-/// How long a query is waited for.
+/// How long a client waits for a query's answer.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Queries how often each record id occurs.

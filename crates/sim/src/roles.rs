@@ -23,7 +23,7 @@ use crate::member::{Incarnations, Member, wait_for_catalog};
 use crate::network::Network;
 use crate::objects::SimStore;
 
-/// How long a query may take. Replaced objects are kept for longer.
+/// The timeout of a query. The compactor keeps replaced blocks longer than this, so running queries can read them.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// The role of a simulated node.
@@ -37,7 +37,7 @@ pub enum Role {
     Front,
 }
 
-/// What a node needs to open its roles.
+/// The simulated environment and the settings that a node needs to start its roles.
 #[derive(Clone)]
 pub struct Surroundings {
     /// The simulated network.
@@ -56,7 +56,7 @@ pub struct Surroundings {
     pub bug: Bug,
 }
 
-/// The services of a process. Each is set once it is open.
+/// The services of a process. Each field stays empty until its service has started.
 #[derive(Default)]
 pub struct Servers {
     host: OnceLock<Arc<Host>>,
@@ -65,7 +65,7 @@ pub struct Servers {
     ingester: OnceLock<Arc<dyn IngesterClient>>,
     ingester_node: OnceLock<Arc<Ingester>>,
     front: OnceLock<Front>,
-    /// Holds the reason once the process has lost its identity and must exit.
+    /// Set to an error message when meta no longer accepts this process as its node. The process must then exit.
     disowned: watch::Sender<Option<String>>,
 }
 
@@ -96,7 +96,7 @@ pub struct Front {
 }
 
 impl Servers {
-    /// Returns the node's logs, if it keeps any.
+    /// Returns the host of the node's replicated logs, if the node has one.
     pub fn host(&self) -> Option<Arc<Host>> {
         self.host.get().cloned()
     }
@@ -106,7 +106,7 @@ impl Servers {
         self.meta.get().cloned()
     }
 
-    /// Returns the meta role, for the oracles to inspect.
+    /// Returns the meta role, so that the invariant checks can inspect its catalog.
     pub fn meta_node(&self) -> Option<Arc<Meta>> {
         self.meta_node.get().cloned()
     }
@@ -162,7 +162,7 @@ pub fn address(name: &str) -> String {
     format!("{name}:7801")
 }
 
-/// Opens a machine's roles in the order in which the binary does; they are served one by one.
+/// Starts a machine's roles in the same order as the real binary. Each role accepts calls as soon as it has started.
 pub async fn open(machine: Machine, around: &Surroundings, servers: &Arc<Servers>) -> Result<()> {
     let Machine { role, name, zone, disk, incarnations } = machine;
     let member = Member::start(&name, &zone, role, incarnations);
@@ -225,7 +225,7 @@ async fn open_meta(name: &str, disk: &Arc<MemoryDisk>, around: &Surroundings, se
     let members: BTreeMap<u64, String> = around.metas.iter().map(|meta| (node_id(meta), address(meta))).collect();
     let placement = Some(PlacementOptions { replication_factor: 3, partitions_per_signal: 1 });
     let control = ControlOptions { lost_after: around.lost_after, placement, ..ControlOptions::default() };
-    // The limits are small, so that runs include snapshots and truncated histories.
+    // Use small limits, so that even a short run makes meta take snapshots and truncate its history of changes.
     let options = MetaOptions { trim_every: 40, history_changes: 30, control, ..MetaOptions::new(members, true) };
     let meta = Meta::open(&host, options).await?;
     meta.wait_ready().await?;
@@ -261,7 +261,7 @@ fn open_front(name: &str, meta: Arc<dyn MetaClient>, view: Arc<ClusterView>, aro
     servers.front.get_or_init(|| Front { receive: bonghwa_distributor::http::router(receiver), engine, view });
 }
 
-/// Runs a compactor until the process ends. Its windows last only seconds, because runs are short.
+/// Runs a compactor until the process ends. Compaction windows are only seconds long, because simulations are short.
 fn open_compactor(node: u64, meta: Arc<dyn MetaClient>, view: &Arc<ClusterView>, around: &Surroundings) -> Result<()> {
     let options = CompactorOptions {
         interval: Duration::from_secs(4),

@@ -1,4 +1,4 @@
-//! One run: a cluster starts, serves under faults, heals, and has its data checked.
+//! One simulation run: starts a cluster, injects faults under load, ends the faults, and checks the cluster's data.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,9 +18,9 @@ use crate::workload;
 use crate::world::{Settings, World};
 use crate::{dice, membership, nemesis};
 
-/// When a run begins, Unix nanoseconds: the simulated nodes' clocks start here.
+/// The simulated wall-clock time at the start of every run, in Unix nanoseconds.
 const EPOCH: i64 = 1_790_000_000_000_000_000;
-/// How much simulated time a run may take before it is called stuck.
+/// The simulated time after which a run counts as stuck.
 const LONGEST: Duration = Duration::from_secs(3600);
 
 /// How long nodes may take to join and leave once faults have ended.
@@ -33,7 +33,7 @@ pub struct Plan {
     pub seed: u64,
     /// The bug that the simulation injects into the product.
     pub bug: Bug,
-    /// Print what happens to standard error.
+    /// Whether to print the run's events to standard error.
     pub print: bool,
 }
 
@@ -60,7 +60,7 @@ pub struct Report {
     pub recent: Vec<String>,
 }
 
-/// Panics of this process: each is a violation, in whatever task it was.
+/// The messages of all panics in this process. A panic in any task counts as a violation.
 static PANICS: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
 /// Runs a plan on this thread. Call it once per process, because leftover state would affect the next run.
@@ -98,14 +98,14 @@ pub fn run(plan: Plan) -> Result<Report> {
 /// The options of a run that the seed chooses.
 #[derive(Clone, Copy, Debug)]
 struct Kind {
-    /// Ingesters join, leave and are lost.
+    /// Whether ingesters are added, drained and destroyed during the run.
     membership: bool,
     /// How often clients try to send a batch. It is 1 if membership changes, because the product does not deduplicate a
     /// retry after the partition was replaced.
     attempts: u32,
     /// The time after which a silent node counts as lost.
     lost_after: Duration,
-    /// Blocks are compacted.
+    /// Whether blocks are compacted during the run.
     compacts: bool,
 }
 

@@ -7,7 +7,7 @@ use bonghwa_seam::{self as seam, Instant};
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// The number of lines kept for the report of a violation.
+/// How many of the most recent event descriptions are kept, to be reported if an invariant is violated.
 const RECENT: usize = 400;
 
 /// The events of a run in their order.
@@ -51,7 +51,8 @@ impl Trace {
         }
     }
 
-    /// Records a frequent event, such as a message or a sync, in the hash only.
+    /// Adds a frequent event, such as a network message or an object store request, to the run's hash and event count.
+    /// No text is printed or kept for the event.
     pub fn tick(&self, from: &str, to: &str, detail: u64) {
         let at = self.elapsed().as_nanos() as u64;
         let mut inner = self.inner.lock();

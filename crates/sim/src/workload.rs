@@ -1,4 +1,4 @@
-//! Clients that send OTLP over HTTP, and remember what was acked.
+//! Simulated clients that send OTLP over HTTP, and record which batches were acked.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,7 +19,7 @@ use crate::world::World;
 /// How long a client waits for an answer.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// Sends batches of one signal until it is stopped. Each batch gets a limited number of attempts with the same bytes.
+/// Sends batches of one signal until `end` is set. Tries each batch up to `attempts` times, always with the same bytes.
 pub async fn send_until(
     world: Arc<World>,
     signal: Signal,
@@ -31,7 +31,7 @@ pub async fn send_until(
         let count = 1 + generator.below(6);
         let batch = generator.batch(signal, count);
         for _ in 0..attempts {
-            // A batch may stay unacked. The ledger tracks that.
+            // All attempts may fail. The batch then stays recorded as sent but not acked.
             if send_one(&world, &batch).await.is_ok() {
                 break;
             }

@@ -1,5 +1,5 @@
-//! Everything that a run has: the nodes and their disks, the network, the object store, and what
-//! is known of the records.
+//! The state of a simulation run: the nodes and their disks, the network, the object store, and the ids of the
+//! telemetry records that were sent and acked.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,9 +21,9 @@ use crate::objects::SimStore;
 use crate::roles::{self, Machine, Role, Servers, Surroundings};
 use crate::trace::Trace;
 
-/// How long after its end a process is started again.
+/// The minimum and maximum delay before a process that exited is restarted.
 const RESTART_PAUSE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_millis(2000));
-/// How long a process may take to end when it is told to.
+/// How long a process may take to shut down cleanly before it is killed.
 const STOP_PATIENCE: Duration = Duration::from_secs(30);
 
 /// The simulated cluster and its environment.
@@ -68,7 +68,7 @@ struct Node {
     clock_error: i64,
 }
 
-/// A process that ended by itself.
+/// Reports that a process exited with an error, rather than being stopped by the simulation.
 struct Exit {
     name: String,
     life: u64,
@@ -76,7 +76,7 @@ struct Exit {
 }
 
 impl World {
-    /// Creates a world without nodes, and the task that starts processes again when they end.
+    /// Creates a simulated cluster without nodes, and spawns the task that restarts processes after they exit.
     pub fn new(settings: Settings, bug: Bug, print: bool) -> Arc<Self> {
         let trace = Arc::new(Trace::new(print));
         let network = Network::new(trace.clone());
@@ -140,7 +140,7 @@ impl World {
         self.nodes.lock().get(name).map(|node| node.machine.disk.clone())
     }
 
-    /// Starts a node's process, unless it runs.
+    /// Starts a node's process, unless it is already running.
     pub fn start(&self, name: &str) {
         let mut nodes = self.nodes.lock();
         let Some(node) = nodes.get_mut(name).filter(|node| node.process.is_none()) else { return };
@@ -160,7 +160,7 @@ impl World {
                 Ok(()) => servers.failed().await.to_string(),
                 Err(error) => format!("{error:#}"),
             };
-            // Fails only when the run is over.
+            // Ignore the error: reporting the exit fails only after the simulation run has ended.
             let _ = exits.send(Exit { name, life, reason });
         }));
     }
@@ -225,7 +225,7 @@ impl World {
         self.stale_reads.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Returns the number of stale reads.
+    /// Returns the number of queries that missed records because of a stale catalog.
     pub fn stale_reads(&self) -> usize {
         self.stale_reads.load(Ordering::Relaxed)
     }
@@ -236,7 +236,7 @@ impl World {
     }
 }
 
-/// Starts processes again that ended by themselves, as an orchestrator does.
+/// Restarts processes that exited by themselves, as an orchestrator such as Kubernetes does.
 async fn supervise(world: Arc<World>, mut ended: mpsc::UnboundedReceiver<Exit>) {
     while let Some(Exit { name, life, reason }) = ended.recv().await {
         let held = match world.nodes.lock().get(&name) {

@@ -17,7 +17,8 @@ fn no_seed_violates_an_invariant() {
     assert!(run.status.success(), "{}", text(&run));
 }
 
-/// The hash covers every message, every sync and every fault with its time.
+/// Two runs with the same seed must have the same event hash. The hash covers every network call, object store request
+/// and fault, each with its time.
 #[test]
 fn a_seed_is_a_run() {
     for seed in ["3", "77"] {
@@ -31,7 +32,7 @@ fn a_seed_is_a_run() {
     assert_ne!(text(&sim(&["--quiet", "--seed", "3"])), text(&sim(&["--quiet", "--seed", "4"])));
 }
 
-/// The oracles detect each injected bug.
+/// The invariant checks detect each injected bug.
 #[test]
 fn planted_bugs_are_found() {
     for bug in ["ack-before-quorum", "flush-twice", "commit-without-object", "lying-disk"] {

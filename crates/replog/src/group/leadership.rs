@@ -22,7 +22,7 @@ impl Group {
         self.raft.server_metrics().borrow_watched().current_leader
     }
 
-    /// Returns whether this node leads, as far as it knows. Only an append proves it.
+    /// Returns whether this node believes that it is the leader. Unlike a successful append, this is no proof.
     pub fn is_leader(&self) -> bool {
         self.leader() == Some(self.node) && self.log.failure().is_none()
     }
@@ -53,8 +53,8 @@ impl Group {
         }
     }
 
-    /// Returns whether this node is the leader and the only voter, and has applied all entries of earlier terms. Then
-    /// no other node can lead, and every acknowledged entry is applied. Adding a voter needs a commit by this node.
+    /// Returns whether this node is the leader and the only voter, and has applied all entries of earlier terms. If so,
+    /// every acknowledged entry is applied. No other node can lead, because only this node can commit a new voter.
     fn leads_alone(&self) -> bool {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();

@@ -17,7 +17,7 @@ use crate::group_log::StateKey;
 use crate::states::{Db, States};
 use crate::{Error, StoreOptions};
 
-/// The database key of the next family number. It is unique, because no group name begins with NUL.
+/// The database key of the next family number. It cannot collide with a group's key, as no group name begins with NUL.
 const NEXT_FAMILY: &[u8] = b"\0n";
 /// The maximum number of entries that a scan looks up at a time.
 const SCAN_ENTRIES: usize = 256;
@@ -39,7 +39,7 @@ fn family_key(name: &str) -> Vec<u8> {
 }
 
 impl SegmentDisk {
-    /// Replays the segments, which are stored next to the database.
+    /// Opens the segment files, which are stored next to the database, and rebuilds the in-memory index from them.
     pub fn open(path: &Path, db: Arc<States>, options: &StoreOptions) -> Result<(Self, SegmentWriter), Error> {
         let directory = path.join("segments");
         let place = directory.display().to_string();
@@ -85,7 +85,8 @@ impl SegmentDisk {
         self.db.put(batch, true).map_err(|error| DiskError::Failed(error.to_string()))
     }
 
-    /// Locates some entries of a position range. A returned segment stays readable even if it is released later.
+    /// Returns the file locations of up to `SCAN_ENTRIES` entries from the start of a position range. A returned
+    /// segment stays readable even if the writer releases it later.
     fn places(&self, family: &str, range: Range<u64>) -> Result<Vec<(u64, Place, Arc<Segment>)>, DiskError> {
         let index = self.index.lock();
         let found = index.family(family).ok_or(DiskError::NoFamily)?;

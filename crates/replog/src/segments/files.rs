@@ -1,6 +1,7 @@
-//! Segment files. Writes bypass the page cache and are durable when they return. Reads use the page cache. Writes go to
-//! blocks that are already allocated, so that a sync changes no file system metadata. For that, zeros are written
-//! ahead, and files without live entries are reused.
+//! Segment files. Writes bypass the page cache and are durable when they return. Reads use the page cache.
+//!
+//! Writes go to disk blocks that are already allocated, so that a sync changes no file system metadata. To have such
+//! blocks, the writer fills a file with zeros in advance, and reuses files whose entries are no longer needed.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -13,9 +14,9 @@ use crate::space::Space;
 
 /// How many bytes of a segment file are allocated in advance, by writing zeros.
 const AHEAD: usize = 4 << 20;
-/// The maximum number of zero bytes per write, when file space is allocated.
+/// The writer allocates file space by writing zeros. It writes them in chunks of at most this many bytes.
 const ZEROS: usize = 1 << 20;
-/// The maximum number of spare files kept for reuse.
+/// The maximum number of spare files: old segment files that are kept for reuse as new segments.
 const MAX_SPARES: usize = 4;
 /// The name prefix of spare files.
 const SPARE: &str = "spare-";
@@ -45,7 +46,7 @@ impl Segment {
 /// A frame that was written.
 pub(crate) struct Written {
     pub segment: u64,
-    /// The items, with the offsets of their records in the segment.
+    /// The items of the frame's table, each with the offset of its encoded entry in the segment file.
     pub items: Vec<(Item, u64)>,
     /// The offset of the frame's end in the segment.
     pub end: u64,
@@ -68,9 +69,9 @@ pub(crate) struct SegmentWriter {
 
 struct Current {
     number: u64,
-    /// Writes through this handle are durable when they return.
+    /// The file handle for writing frames. With direct I/O, its writes are durable when they return.
     file: File,
-    /// Writes through this handle are not synced.
+    /// A second handle to the same file, for writing the zeros that allocate space. Its writes are not synced.
     filler: File,
     offset: u64,
     /// The end of the file's allocated blocks.
@@ -97,8 +98,8 @@ impl SegmentWriter {
         Ok(Self { directory, segment_bytes, direct, current, next, before, spares, buffer, zeros, space })
     }
 
-    /// Continues after the existing segments. `last` is the last number in use. `before` is the last segment with
-    /// frames, and their end offset.
+    /// Makes the writer continue after the segments found at startup. `last` is the highest segment number in use.
+    /// `before` has the number of the last non-empty segment, and the offset at which its data ends.
     pub fn follow(&mut self, last: Option<u64>, before: Option<(u64, u64)>) {
         self.next = last.map_or(0, |last| last + 1);
         self.before = before;
@@ -132,7 +133,8 @@ impl SegmentWriter {
         }
         let (start, mut items) = draft.encode(current.number, &mut self.buffer);
         let frame = &self.buffer[start..];
-        // Even this write can find the disk full: a copy-on-write file system needs free space to overwrite blocks.
+        // The space is already allocated, but the write can still fail on a full disk: a copy-on-write file system
+        // needs free space to overwrite blocks.
         self.space.retry_while_full(|| current.file.write_all_at(frame, current.offset))?;
         if !self.direct {
             current.file.sync_data()?;
@@ -162,7 +164,7 @@ impl SegmentWriter {
         };
         let (file, filler) = (open(flags::DIRECT | flags::DSYNC)?, open(flags::DIRECT)?);
         let capacity = self.segment_bytes.max(frame + ALIGNMENT as u64);
-        // Files are filled from the start, so the block count shows how far this one is filled.
+        // A reused file already has allocated blocks. They start at offset 0, so their count shows where they end.
         let metadata = file.metadata()?;
         let filled = metadata.len().min(metadata.blocks() * 512) / ALIGNMENT as u64 * ALIGNMENT as u64;
         // Sync the directory first. Otherwise a crash could lose the file together with its synced frames.
@@ -191,14 +193,14 @@ impl SegmentWriter {
                 Err(segment) => std::fs::remove_file(&segment.path)?,
             }
         }
-        // Without this sync, a newer segment could disappear in a crash while an older one remains.
+        // Sync the directory. Otherwise a crash could undo the removal of an older segment but not that of a newer one.
         sync_directory(&self.directory)
     }
 }
 
 impl Current {
-    /// Allocates blocks for `bytes` bytes from the current offset, and some more ahead. They become durable with the
-    /// next frame, which is early enough.
+    /// Writes zeros to allocate space for the next `bytes` bytes, and up to `ahead` bytes more. The allocation becomes
+    /// durable when the next frame is synced, which is early enough.
     fn fill(&mut self, bytes: u64, ahead: usize, zeros: &mut Vec<u8>) -> io::Result<()> {
         let end = (self.offset + bytes).max(self.capacity.min(self.filled + ahead as u64));
         let start = aligned_zeros(zeros);
@@ -215,7 +217,7 @@ fn file_name(number: u64) -> String {
     format!("{number:016x}.log")
 }
 
-/// Puts [`ZEROS`] aligned zeros into the buffer and returns their offset.
+/// Fills the buffer with zeros. Returns the offset of a run of [`ZEROS`] bytes that is aligned for direct I/O.
 fn aligned_zeros(zeros: &mut Vec<u8>) -> usize {
     zeros.resize(ZEROS + ALIGNMENT, 0);
     misalignment(zeros)

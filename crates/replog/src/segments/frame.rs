@@ -1,18 +1,18 @@
-//! The format of segment files. A segment is frames, one after another, each written with one sync.
+//! The format of segment files. A segment is a sequence of frames. Each frame holds the data of one synced write.
 //!
-//! | bytes | of a frame |
+//! | bytes of a frame | content |
 //! |---|---|
 //! | 0..4 | `BWLF` |
 //! | 4 | version, 1 |
 //! | 5..8 | zeros |
-//! | 8..16 | number of the segment: a file that is used again holds frames of its earlier life |
-//! | 16..20 | bytes of the table |
-//! | 20..24 | bytes of the records |
-//! | 24..28 | crc32c over the bytes before and the table |
-//! | 28.. | the table, then the records in its order, then zeros up to a multiple of 4,096 |
+//! | 8..16 | segment number, which tells this segment's frames from old frames in a reused file |
+//! | 16..20 | size of the table in bytes |
+//! | 20..24 | size of the records (the encoded entries) in bytes |
+//! | 24..28 | crc32c over bytes 0..24 and the table |
+//! | 28.. | the table, then the records in table order, then zeros up to a multiple of 4,096 bytes |
 //!
-//! The table is a list of [`Item`]s, each a byte for its kind and numbers. Numbers are little-endian.
-//! Records have checksums of their own (see [`crate::record`]): they are looked at where they are read.
+//! The table is a list of [`Item`]s. Each item has one byte for its kind, followed by its fields. Numbers are
+//! little-endian. Each record has its own checksum (see [`crate::record`]), which is verified when the record is read.
 
 use bytes::{Buf, BufMut, Bytes};
 
@@ -20,7 +20,7 @@ use crate::codec::{Malformed, Reader, Write};
 use crate::raft_types::{Entry, LogId};
 use crate::record;
 
-/// Frames start at multiples of this, as direct I/O requires.
+/// Frames start at file offsets that are multiples of this many bytes, as direct I/O requires.
 pub(crate) const ALIGNMENT: usize = 4096;
 
 const MAGIC: &[u8; 4] = b"BWLF";
@@ -33,7 +33,7 @@ const CHECKSUM_AT: usize = 24;
 pub(crate) enum Item {
     /// An entry. It replaces all entries of the family at or after this position.
     Entry { family: u64, position: u64, length: u32 },
-    /// An entry copied from an older segment to free that segment. Nothing else changes.
+    /// An entry copied from an older segment to free that segment. Unlike a new entry, it keeps later entries in place.
     Moved { family: u64, position: u64, length: u32 },
     /// Removes the family's entries at and after this position.
     Truncate { family: u64, from: u64 },
@@ -82,7 +82,7 @@ impl Item {
         })
     }
 
-    /// Returns the size of the item's record in bytes.
+    /// Returns the size in bytes of the encoded entry that this item describes, or 0 if the item is not an entry.
     pub fn length(&self) -> u64 {
         match self {
             Item::Entry { length, .. } | Item::Moved { length, .. } => u64::from(*length),
@@ -99,7 +99,7 @@ pub(crate) struct Draft {
     bytes: usize,
 }
 
-/// Where an item's record comes from.
+/// The data to write for an item of a frame: nothing, an entry to encode, or an entry that is already encoded.
 enum Source {
     Nothing,
     Entry(Entry),
@@ -137,12 +137,12 @@ impl Draft {
         self.items.push((Item::Moved { family, position, length: 0 }, Source::Record(record)));
     }
 
-    /// Adds an item that has no record.
+    /// Adds an item without entry data, such as a truncation, to the end of the frame's table.
     pub fn push(&mut self, item: Item) {
         self.items.push((item, Source::Nothing));
     }
 
-    /// Inserts an item that has no record at the front.
+    /// Inserts an item without entry data at the start of the frame's table.
     pub fn push_first(&mut self, item: Item) {
         self.items.insert(0, (item, Source::Nothing));
     }
@@ -180,7 +180,7 @@ impl Draft {
             }
             items.push((item, (at - start) as u64));
         }
-        // Encode the table again, now that the lengths are known.
+        // Encode the frame's table again, now that the lengths of the encoded entries are known.
         table.clear();
         items.iter().for_each(|(item, _)| item.put(&mut table));
         buffer[table_at..records_at].copy_from_slice(&table);
@@ -203,7 +203,7 @@ pub(super) fn misalignment(buffer: &[u8]) -> usize {
     buffer.as_ptr().addr().wrapping_neg() % ALIGNMENT
 }
 
-/// Realigns the data at `start` if the buffer was reallocated.
+/// Moves the data at `start` to an aligned address if a reallocation has misaligned it. Returns the data's new offset.
 fn align(buffer: &mut Vec<u8>, start: usize) -> usize {
     if misalignment(buffer) == start {
         return start;
@@ -216,7 +216,7 @@ fn align(buffer: &mut Vec<u8>, start: usize) -> usize {
     at
 }
 
-/// The beginning of a frame.
+/// The fixed-size header of a frame.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Header {
     pub segment: u64,
@@ -227,7 +227,8 @@ pub(crate) struct Header {
 impl Header {
     pub const LEN: usize = HEADER;
 
-    /// Reads a frame header, whose checksum also covers the table. Returns `None` if no frame starts here.
+    /// Reads a frame header, or returns `None` if `bytes` does not start with one. The checksum is not verified here,
+    /// because it also covers the frame's table.
     pub fn read(bytes: &[u8]) -> Option<Self> {
         let mut rest = bytes.get(..HEADER)?.strip_prefix(MAGIC)?;
         rest.advance(4);
@@ -246,7 +247,7 @@ impl Header {
     }
 }
 
-/// Reads the header and table. A partly written frame also gives a `Checksum` error.
+/// Verifies a frame's header and returns the items of its table. A `Checksum` error means damage or a partial write.
 pub(crate) fn read_table(bytes: &Bytes) -> Result<Vec<Item>, Malformed> {
     let header = Header::read(bytes).ok_or(Malformed::Value("magic"))?;
     let table = bytes.get(HEADER..HEADER + header.table).ok_or(Malformed::Short)?;

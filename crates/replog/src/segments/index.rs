@@ -1,4 +1,5 @@
-//! The in-memory index: each entry's location by family and position, and the live bytes of each segment.
+//! The in-memory index of the segment files. It finds each entry by family and position. It also counts each segment's
+//! live bytes: the size of its entries that are neither trimmed nor truncated.
 
 use std::collections::BTreeMap;
 use std::ops::RangeBounds;
@@ -94,7 +95,8 @@ impl Index {
         self.segments.get(&number).map(|held| held.segment.clone())
     }
 
-    /// Indexes a frame, given its items with their record offsets in the segment, and its end offset.
+    /// Adds a frame to the index. Each item comes with the offset of its encoded entry in the segment. `end` is the
+    /// offset at which the frame ends.
     pub fn apply(&mut self, segment: u64, items: impl IntoIterator<Item = (Item, u64)>, end: u64) {
         if let Some(held) = self.segments.get_mut(&segment) {
             held.bytes = end;
@@ -130,7 +132,7 @@ impl Index {
         }
     }
 
-    /// Forgets entries of a family.
+    /// Removes a family's entries at these positions from the index.
     pub fn remove(&mut self, family: u64, positions: impl RangeBounds<u64>) {
         let Some(family) = self.families.get_mut(&family) else { return };
         for (_, place) in family.entries.extract_if(positions, |_, _| true) {

@@ -1,9 +1,10 @@
-//! Entries on disk: segments that all groups share, written one after another, and an index of them in
-//! memory. An entry is written once. RocksDB, which held entries first, wrote them twice, log and
-//! table: `loadtest/README.md` has the measurement.
+//! Stores log entries in a sequence of segment files that all groups share, with an index in memory. Each entry is
+//! written once. Earlier releases kept entries in RocksDB, which wrote each one twice: to its write-ahead log and to a
+//! table. `loadtest/README.md` has the measurement.
 //!
-//! A segment is released once it has no live entries and all older segments are released. If a few entries hold back
-//! many segments, they are moved to the newest segment.
+//! An entry is live until it is trimmed or truncated. A segment is released (deleted or reused) once it has no live
+//! entries and all older segments are released. If a few live entries prevent the release of many segments, the writer
+//! moves those entries to the newest segment.
 
 mod disk;
 mod files;

@@ -18,7 +18,7 @@ use crate::{Error, record};
 
 /// A frame whose table of items was written completely.
 struct Frame {
-    /// The items, with the offsets of their records in the segment.
+    /// The items of the frame's table, each with the offset of its encoded entry in the segment file.
     items: Vec<(Item, u64)>,
     offset: u64,
     end: u64,
@@ -139,7 +139,7 @@ fn read_header(segment: &Segment, offset: u64) -> Result<Option<Header>, Error> 
     }
 }
 
-/// Returns whether all records of a frame are there.
+/// Returns whether all entries of a frame were written completely, by decoding them and verifying their checksums.
 fn is_whole(segment: &Segment, frame: &Frame) -> Result<bool, Error> {
     for (item, offset) in &frame.items {
         let (Item::Entry { position, length, .. } | Item::Moved { position, length, .. }) = item else { continue };

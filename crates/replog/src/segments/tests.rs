@@ -71,7 +71,7 @@ struct Family {
     trimmed: u64,
 }
 
-/// A store and what it should hold.
+/// The store under test, and the entries that it is expected to hold.
 struct Model {
     dir: TempDir,
     opened: Option<Opened>,
@@ -283,7 +283,8 @@ fn a_damaged_table_is_no_end() {
     let error = open(dir.path()).err().unwrap();
     assert!(matches!(error, Error::Corrupt { .. }), "{error}");
     std::fs::remove_file(first).unwrap();
-    // The oldest segment may be missing. Either its entries were all trimmed, or the group reports the loss.
+    // Opening succeeds without the oldest segment, because its entries may all have been trimmed. If they were not,
+    // opening their group reports the loss.
     let opened = open(dir.path()).unwrap();
     assert_eq!(held(&opened.disk, "logs-0").len(), 1);
 }
@@ -335,7 +336,7 @@ fn a_directory_is_one_processs() {
     assert!(matches!(error, Error::InUse { .. }), "{error}");
 }
 
-/// Live entries are moved out of old, mostly trimmed segments. A failure there stops the log like any failed write.
+/// The writer moves live entries out of old, mostly trimmed segments. A failed move stops the log like a failed write.
 #[test]
 fn an_entry_that_cannot_be_moved_is_a_failure_of_the_log() {
     let dir = tempfile::tempdir().unwrap();

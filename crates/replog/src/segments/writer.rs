@@ -1,5 +1,4 @@
-//! The one thread that writes segments: it drains the requests of all groups into one frame and one
-//! sync.
+//! The only thread that writes segments. It combines the waiting requests of all groups into one frame and one sync.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -77,8 +76,8 @@ impl Writer {
                     continue;
                 }
             };
-            // Under load, the callers that the last round acknowledged will soon append again. Wait briefly for that
-            // many requests. A lone append never waits.
+            // Under load, the callers of the previous write will soon append again. To let them share one sync, wait up
+            // to `linger` for as many requests as that write had appends. If it had at most one, do not wait.
             let loaded = expected > 1 && last_end.elapsed() < self.linger;
             let deadline = loaded.then(|| TypeConfig::now() + self.linger);
             let (round, stop) = self.gather(requests, first, expected, deadline);
@@ -146,10 +145,11 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes the batch that `fill` builds. Entries are always synced, and states only if required.
+    /// Writes the batch that `fill` builds. Entries are always synced. State values, such as votes and trim points, are
+    /// synced only if `durable` is set or a trim makes a log skip positions.
     ///
-    /// States are written first, because a gap in a log must be recorded before the entries that follow it. The commit
-    /// position is stored with the entries, so that a round of appends needs one write.
+    /// State values are written first, because a gap in a log must be recorded before the entries that follow it. The
+    /// commit position is stored with the entries, so that a batch with only appends needs a single write.
     pub(super) fn apply<T>(
         &mut self,
         durable: bool,
@@ -168,7 +168,7 @@ impl Writer {
             let mut index = self.index.lock();
             trims.iter().for_each(|(family, upto)| index.remove(*family, ..=*upto));
         }
-        // A failure here stops the log like any failed write, because the content of the files is then unknown.
+        // A failure to reclaim space stops the log like any failed write, because the files' content is then unknown.
         self.reclaim()?;
         Ok(filled)
     }
@@ -208,7 +208,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Rewrites the live entries of the oldest segment, up to the size limit of one write.
+    /// Copies the live entries of the oldest segment to the newest segment, up to the size limit of one write.
     fn move_oldest(&mut self, current: u64) -> Result<(), String> {
         let Some((segment, wanted)) = self.index.lock().oldest(current) else { return Ok(()) };
         let mut draft = Draft::default();
@@ -242,7 +242,7 @@ impl Writer {
     }
 }
 
-/// The changes that the writer makes for one round of requests.
+/// The changes from all requests that the writer combines into one write.
 #[derive(Default)]
 pub(super) struct Changes {
     index: Arc<Mutex<Index>>,

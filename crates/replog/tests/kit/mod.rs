@@ -1,4 +1,4 @@
-//! State machines that remember what they were given, and clusters of hosts in one process.
+//! Test helpers: state machines that record the applied entries, and clusters of hosts in one process.
 #![allow(dead_code, clippy::unwrap_used, clippy::expect_used, clippy::disallowed_methods)]
 
 use std::collections::BTreeMap;
@@ -168,7 +168,7 @@ macro_rules! on_both_disks {
     };
 }
 
-/// Returns a host of one node on a disk.
+/// Creates the host of a single-node cluster on the given disk.
 pub fn single(disk: &Disk) -> Arc<Host> {
     Host::new(1, disk.open(), LocalTransport::alone(), host_options())
 }
@@ -194,7 +194,7 @@ pub async fn eventually(what: &str, condition: impl Fn() -> bool) {
     tokio::time::timeout(PATIENCE, met).await.expect(what);
 }
 
-/// Three nodes with one group each.
+/// Three nodes that replicate one Raft group.
 pub struct Cluster {
     pub network: Arc<LocalNetwork>,
     pub nodes: BTreeMap<NodeId, Node>,

@@ -10,7 +10,7 @@ use object_store::path::Path;
 
 use crate::world::World;
 
-/// Compares a catalog with the store. Nothing may be flushed meanwhile.
+/// Compares a catalog with the object store. The caller must ensure that no flush runs during the check.
 pub async fn check(world: &World, catalog: &Catalog) {
     let mut partitions: BTreeMap<&str, Vec<&v1::Block>> = BTreeMap::new();
     for block in catalog.blocks() {

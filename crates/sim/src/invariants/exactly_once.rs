@@ -1,5 +1,5 @@
-//! Every later query returns each acked record exactly once, and each unacked record at most once. It returns no record
-//! that was never sent.
+//! A query must return a record exactly once if the record was acked before the query began. It may return any other
+//! sent record at most once. It must not return a record that was never sent.
 //!
 //! One exception: a querier with a stale catalog, for example one cut off from meta, cannot see new partitions. Such
 //! reads are counted, and allowed only during faults.
@@ -12,8 +12,8 @@ use crate::roles::Role;
 use crate::world::World;
 use crate::{ledger, reads};
 
-/// Queries all records of a signal. A failed query is returned as an error, and is not a violation. `faults` says
-/// whether the querier may be cut off.
+/// Queries all records of a signal and compares them with the sent and acked records. A failed query is returned as an
+/// error, and is not a violation. Set `faults` while faults are active, because the querier may be cut off from meta.
 pub async fn check(world: &World, querier: &str, signal: Signal, faults: bool) -> Result<(), String> {
     let acked = world.ledger.of(signal).acked;
     let unseen = unseen_partitions(world, querier);

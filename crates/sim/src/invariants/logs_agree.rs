@@ -1,4 +1,4 @@
-//! The replicas of a log hold the same entry at every position that two of them have applied.
+//! If two replicas of a log have both applied a position, they must hold the same entry at that position.
 
 use std::collections::BTreeMap;
 

@@ -9,7 +9,7 @@ use bonghwa_seam as seam;
 use crate::roles::Role;
 use crate::world::World;
 
-/// How long the meta nodes may take to be at one version when nothing changes.
+/// How long the meta nodes may take to reach the same catalog version once the catalog stops changing.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Waits until all meta nodes reach the same version, and compares them. Returns the catalog.

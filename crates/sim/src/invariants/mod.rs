@@ -1,4 +1,4 @@
-//! The invariants, one per file. Each checks the cluster from outside, and reports violations to the world.
+//! The invariants, one per file. Each checks the cluster from outside, and reports failures with `World::violation`.
 
 pub mod catalog_and_objects;
 pub mod exactly_once;
