@@ -1,4 +1,4 @@
-//! CPU per row and bytes per row of blocks, on sets like those of `block-layout.md`.
+//! Measures the CPU time and the bytes per row of blocks, on generated logs, spans or metrics.
 //!
 //! `cargo run --release -p bonghwa-block --example block_bench -- [logs|spans|metrics] [million rows]`
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::disallowed_methods, clippy::needless_range_loop)]

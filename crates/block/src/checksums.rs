@@ -4,20 +4,22 @@
 //! | Bytes, little-endian | Content |
 //! |---|---|
 //! | `covered` | pages, filters, directory and page index |
-//! | 4 for each [`CHUNK`] of those | their CRC-32 |
+//! | 4 for each [`CHUNK`] of the covered bytes | the CRC-32 of that chunk |
 //! | 8 | `covered` |
 //! | 4 | the CRC-32 of all other bytes after `covered` |
 //! | 8 | [`MAGIC`] |
 //! | the rest | Parquet's footer, its length, and `PAR1` |
 //!
-//! The directory says whether there are any, so damage cannot make a block look like one without.
+//! The block's directory also records that the block has checksums. So a damaged block cannot be mistaken for a block
+//! without checksums.
 
 use std::ops::Range;
 
-/// A read is widened to whole chunks. Small chunks keep that cheap, and take 0.1 % of a block.
+/// The number of bytes that one checksum covers. Reads are extended to whole chunks, so small chunks keep reads cheap.
+/// At this size, the checksums take 0.1 % of a block.
 const CHUNK: u64 = 4096;
 const MAGIC: &[u8; 8] = b"BONGHWA1";
-/// The size of the label that ends the checksums: the `covered` field, one CRC-32 and [`MAGIC`].
+/// The size of the trailer that ends the checksums: the `covered` field, one CRC-32 and [`MAGIC`].
 pub(crate) const LABEL: u64 = 20;
 /// The size of the last two fields of a Parquet file: the footer's length and `PAR1`.
 const END: u64 = 8;
@@ -53,7 +55,8 @@ fn sum(parts: &[&[u8]]) -> [u8; 4] {
 }
 
 impl Checksums {
-    /// Reads the offset of the checksums from their last [`LABEL`] bytes. Returns `None` if these are not a label.
+    /// Reads the offset of the checksums from their last [`LABEL`] bytes. Returns `None` if those bytes are not a valid
+    /// trailer.
     pub fn start(label: &[u8]) -> Option<u64> {
         Some(u64::from_le_bytes(*label.strip_suffix(MAGIC)?.first_chunk()?))
     }

@@ -20,7 +20,7 @@ pub enum AttributeScope {
     Record,
 }
 
-/// The type that all values of an attribute column are given.
+/// The type in which an attribute column returns its values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum ValueType {
     /// Text is returned unchanged. Values of other types become JSON text.
@@ -47,8 +47,8 @@ impl ValueType {
     }
 }
 
-/// Returns the one type for an attribute whose values have these kinds (a set of [`Kind::bit`]). Null values do not
-/// count.
+/// Chooses the column type for an attribute whose values have these kinds (a set of [`Kind::bit`]). Null values are
+/// ignored.
 pub fn value_type(kinds: u32) -> ValueType {
     const INT: u32 = 1 << Kind::Int as u8;
     const DOUBLE: u32 = 1 << Kind::Double as u8;
@@ -66,7 +66,7 @@ pub fn value_type(kinds: u32) -> ValueType {
 /// A logical column.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Column {
-    /// One of [`base_columns`].
+    /// A column that every row of the signal has. The name must be in [`base_columns`].
     Base(&'static str),
     /// The values of one attribute.
     Attribute {
@@ -77,8 +77,9 @@ pub enum Column {
         /// The type in which the values are returned.
         value_type: ValueType,
     },
-    /// One of [`LISTS`]: one field of all samples of a series. A scan with such a column returns one row per series and
-    /// time range, not per sample. It cannot include base columns that differ between samples.
+    /// A list that holds one field, such as the time, of all samples of a series. The name must be in [`LISTS`]. A scan
+    /// with such a column returns one row per series and time range, not per sample. It cannot include base columns
+    /// that differ between samples.
     List(&'static str),
 }
 

@@ -25,7 +25,7 @@ pub(crate) struct KeyStats {
     pub rows: u64,
     /// The total size of the attribute's values in bytes.
     pub bytes: u64,
-    /// Whether a value was NaN. Such columns have no usable bounds.
+    /// Whether any value is NaN. A column with a NaN has no usable minimum and maximum.
     pub nan: bool,
 }
 
@@ -107,7 +107,7 @@ impl Describer {
         }
     }
 
-    /// Adds thin samples. Each counts as if it were the row that holds its labels.
+    /// Adds the samples of a thin batch. Each sample is counted with the attributes of the row that holds its labels.
     fn add_thin(&mut self, thin: &ThinBatch) {
         self.items += thin.rows() as u64;
         let mut told: Vec<Vec<u32>> = vec![Vec::new(); thin.label_batches().len()];
@@ -174,7 +174,8 @@ impl Describer {
         }
     }
 
-    /// Returns the description as the catalog holds it. `rows` is `items`, and `row_groups` is empty.
+    /// Returns the description as the catalog holds it. The field `rows` is set to the same count as `items`, and
+    /// `row_groups` is empty.
     pub fn finish(self, tenant: &TenantId) -> v1::TenantRows {
         let mut attributes = BTreeMap::new();
         let scopes = [(v1::AttributeScope::Resource, &self.resource), (v1::AttributeScope::Record, &self.record)];

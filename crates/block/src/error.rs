@@ -3,7 +3,7 @@
 use object_store::path::Path;
 use parquet::errors::ParquetError;
 
-/// What went wrong, with which object, and whether trying again can help.
+/// An error in reading or writing a block. It names the object, and says whether a retry can help.
 #[derive(Debug, thiserror::Error)]
 pub enum BlockError {
     /// The object store failed.
@@ -32,7 +32,7 @@ pub enum BlockError {
         /// Newest version that this build reads.
         supported: u32,
     },
-    /// The caller asked for something that no block has.
+    /// The request is invalid for any block, for example because it names an unknown column.
     #[error("{0}")]
     Request(String),
     /// Encoding rows failed.

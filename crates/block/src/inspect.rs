@@ -1,4 +1,4 @@
-//! What a block holds and how it is stored, for `bonghwa block inspect`.
+//! Reports what a block holds and how it is stored, for `bonghwa block inspect`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,9 +24,9 @@ pub struct Inspection {
     pub level: u32,
     /// The partition that was flushed.
     pub partition: String,
-    /// The start of the log range, exclusive.
+    /// The position in the partition's log after which the block's rows start.
     pub from: u64,
-    /// The end of the log range, inclusive.
+    /// The last position in the partition's log that the block covers.
     pub to: u64,
     /// The object's size in bytes.
     pub bytes: u64,

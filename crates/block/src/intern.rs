@@ -15,7 +15,7 @@ use crate::physical::{DictValues, Keys, NULL, PhysicalColumn, Texts, finish_null
 
 /// After this many values, the dictionary is dropped unless values have repeated.
 const TRIAL: usize = 4096;
-/// A larger dictionary would make reading a single page too expensive.
+/// The maximum size of a dictionary. A larger one would make reading a single page too expensive.
 const MAX_DICTIONARY_BYTES: usize = 1 << 20;
 
 /// Assigns an id to each distinct byte string.

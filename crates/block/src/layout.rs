@@ -2,8 +2,8 @@
 //! attributes that got a column of their own.
 //!
 //! An attribute gets its own column (is "promoted") if enough rows have it and all its values have one scalar type. The
-//! other attributes are stored as JSON text in `resource_rest` and `attributes_rest`. So a reader needs no list: a
-//! column named `attributes.KEY` holds all values of that key, and the JSON never has the key.
+//! other attributes are stored as JSON text in `resource_rest` and `attributes_rest`. So a reader needs no list of
+//! promoted attributes: a column named `attributes.KEY` holds all values of that key, and the JSON never has the key.
 
 use std::sync::Arc;
 
@@ -101,12 +101,12 @@ pub(crate) struct Layout {
     pub schema: SchemaRef,
     /// The attributes that have their own column, sorted by owner (resource or record) and key.
     pub promoted: Vec<Promoted>,
-    /// For a stored block: the columns that are unpacked from other columns.
+    /// The indexes of a stored block's packed sample columns, and of the lists that are unpacked from them.
     pub packed: Option<Packed>,
 }
 
 impl Layout {
-    /// Chooses the columns for rows of this description.
+    /// Chooses a block's columns from the statistics of its rows.
     pub fn choose(signal: Signal, rows: &Describer) -> Layout {
         let mut candidates: Vec<(Owner, &str, &KeyStats)> = Vec::new();
         for (owner, keys) in [(Owner::Resource, &rows.resource), (Owner::Record, &rows.record)] {
@@ -117,7 +117,7 @@ impl Layout {
         });
         candidates.sort_by(|a, b| b.2.bytes.cmp(&a.2.bytes).then(a.0.cmp(&b.0)).then(a.1.cmp(b.1)));
         let mut seen = HashSet::new();
-        // Spark and DuckDB compare column names without case.
+        // Spark and DuckDB ignore case in column names, so no two columns may differ only in case.
         candidates.retain(|(owner, key, _)| seen.insert((*owner, key.to_lowercase())));
         candidates.truncate(MAX_PROMOTED);
         Layout::new(
@@ -129,7 +129,7 @@ impl Layout {
         )
     }
 
-    /// Returns the layout for rows that stay in memory: the attributes asked for get columns.
+    /// Returns the layout for querying rows in memory. Only the requested attributes get their own columns.
     pub fn for_columns(signal: Signal, rows: &Describer, columns: &[Column]) -> Layout {
         let mut keys = Vec::new();
         for column in columns {

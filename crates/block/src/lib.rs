@@ -1,5 +1,5 @@
-//! Blocks are Parquet objects that hold the rows of a log range. This crate presents blocks and unflushed rows through
-//! the same logical columns.
+//! Blocks are Parquet objects that hold the rows from a range of a partition's log. This crate presents blocks and
+//! unflushed rows through the same logical columns.
 //!
 //! Write: [`write_l0`]. Read: [`BlockReader`]. Tails: [`matching_rows`], [`SeriesIndex`]. Merge: [`Merge`].
 

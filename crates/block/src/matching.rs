@@ -84,7 +84,8 @@ impl Comparison {
                 Some(long.or_else(short).or_else(time)?.cmp(bound))
             }
             Scalar::Float64(bound) => {
-                // The engine decides about NaN, and about zeros of different signs.
+                // Keep the row if the comparison involves NaN or zeros of different signs. The query engine decides
+                // those cases.
                 let value = column.as_primitive_opt::<Float64Type>()?.value(row);
                 value.partial_cmp(bound).filter(|order| *order == value.total_cmp(bound))
             }

@@ -13,8 +13,8 @@ use crate::logical::{Arrays, Mapping};
 use crate::rows::{Builder, Input, Ordered, Rows, in_batch_order};
 use crate::{BlockError, Predicate};
 
-/// Returns the rows of a piece as these logical columns: the same values as from a block. Logs and spans keep their
-/// order; metric points come series by series.
+/// Converts the rows of a full or thin batch to logical columns, with the same values as a block would return. Logs and
+/// spans keep their order. Metric points are grouped by series.
 pub fn to_record_batch(piece: &Piece, columns: &[Column]) -> Result<RecordBatch, BlockError> {
     let signal = match piece {
         Piece::Whole(batch) => batch.signal(),
@@ -67,8 +67,8 @@ pub fn matching_rows(
     Ok(Some(rows.map_err(BlockError::write)?).filter(|rows| rows.num_rows() > 0))
 }
 
-/// Returns the series of some points of one batch. The row numbers must be sorted and belong to distinct series. The
-/// second return value gives the order of the result.
+/// Returns one row of logical columns for the series of each given point. `points` holds row numbers of the batch,
+/// which must be sorted and belong to distinct series. Also returns those row numbers in the order of the result.
 pub(crate) fn show_series(
     batch: &Batch,
     points: &[u32],
@@ -87,7 +87,7 @@ pub(crate) fn show_series(
     }
 }
 
-/// Converts rows with a given description to logical columns.
+/// Converts rows in memory to logical columns.
 struct View<'a> {
     input: &'a Input<'a>,
     layout: Layout,

@@ -25,7 +25,7 @@ pub(crate) enum Keys {
 }
 
 impl Keys {
-    /// Looks each row's key up in a table, such as that of resources.
+    /// Maps each row's id, such as its resource id, to a dictionary key through `table`.
     pub fn lookup(rows: impl ExactSizeIterator<Item = u32>, table: &[u32]) -> Keys {
         let count = rows.len();
         match table.first() {

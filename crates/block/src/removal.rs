@@ -46,21 +46,21 @@ impl Removal {
         let service = &selector.service;
         rows.min_time <= *max_time
             && rows.max_time >= *min_time
-            // An empty list in the catalog means that it was too long to keep.
+            // An empty service list in the catalog means that the block has too many services to list.
             && (service.is_empty() || rows.services.is_empty() || rows.services.binary_search(service).is_ok())
     }
 }
 
-/// The LogQL query of a delete. A crate above this one evaluates it.
+/// The LogQL query of a delete. A crate in a higher layer implements this trait.
 pub trait RowQuery: std::fmt::Debug + Send + Sync {
     /// Returns the columns that the query reads.
     fn columns(&self) -> Vec<Column>;
 
-    /// Returns whether each row is selected, given those columns.
+    /// Returns whether the query selects each row. `columns` holds the values of the columns that the query reads.
     fn selects(&self, columns: Vec<ArrayRef>) -> Result<Vec<bool>, BlockError>;
 }
 
-/// Removals, prepared for evaluation on rows.
+/// Deletes and retention rules, prepared for evaluation on rows.
 #[derive(Clone, Debug)]
 pub struct Removals {
     signal: Signal,
@@ -84,7 +84,7 @@ impl Removals {
         Removals { signal, removals, columns, queries: BTreeMap::new() }
     }
 
-    /// Compiles the LogQL queries of the removals. Without this, such a removal fails.
+    /// Compiles the LogQL queries of the removals. Applying a removal fails if its query was not compiled.
     pub fn with_queries(mut self, compile: fn(&str) -> Option<Arc<dyn RowQuery>>) -> Self {
         for text in self.removals.iter().map(|removal| &removal.selector.logql).filter(|text| !text.is_empty()) {
             let Some(query) = compile(text) else { continue };
@@ -139,7 +139,7 @@ impl Removals {
         at.and_then(|at| columns.get(at)).ok_or_else(|| BlockError::Request(format!("{column:?} was not read")))
     }
 
-    /// Unmarks the rows that do not match the selector.
+    /// Clears the removal flag in `goes` for each row that does not match the selector.
     fn select(&self, selector: &v1::Selector, columns: &[ArrayRef], goes: &mut [bool]) -> Result<(), BlockError> {
         let text = |column: &Column, passes: &dyn Fn(&str) -> bool, goes: &mut [bool]| {
             let texts = self.find(columns, column)?.as_string_opt::<i32>().ok_or_else(|| wrong("a text"))?;

@@ -43,7 +43,7 @@ const SERIES_BYTES: usize = 160;
 
 /// Indexes the series in one tenant's pieces (full or thin batches). Each piece has a log position.
 pub struct SeriesIndex {
-    /// The index starts after this position.
+    /// The index holds only batches after this log position.
     after: u64,
     pieces: VecDeque<Kept>,
     /// The sequence number of the oldest batch in the index.
@@ -331,7 +331,8 @@ struct Asked<'a> {
     may_have: Vec<bool>,
     /// The range of batch numbers that includes all batches that overlap the request.
     numbers: Range<u32>,
-    /// The batch of each piece. Thin pieces get an empty batch, since their points already hold all fields.
+    /// The source batches of the indexed points. A thin batch is represented by an empty batch, since its points
+    /// already hold all fields.
     batches: Vec<&'a MetricBatch>,
 }
 

@@ -1,8 +1,9 @@
-//! Values of several types in one column of text: see [`crate::ValueType::Variant`].
+//! Encodes values of several types in one text column. See [`crate::ValueType::Variant`].
 //!
-//! A text stands for itself. Any other value is [`MARK`], a letter for its type, and digits that sort as the value does.
-//! So the engine sorts, groups and compares such a column like any text. Booleans come before numbers, and numbers
-//! before words. 1 and 1.0 are one value. The form travels between nodes, and is never stored.
+//! A string is encoded unchanged. Any other value is encoded as [`MARK`], a letter for its type, and digits that sort
+//! as the value does. So the engine sorts, groups and compares such a column like any text. Booleans come before
+//! numbers, and numbers before words. 1 and 1.0 have the same encoding. The encoding is sent between nodes, and is
+//! never stored.
 
 use std::io::Write;
 
@@ -10,7 +11,8 @@ use bonghwa_model::json;
 
 const MARK: &str = "\0\x01";
 const SIGN: u64 = 1 << 63;
-/// Added to the difference between an integer and its nearest float, which is at most 512.
+/// A number is encoded as its nearest float plus a remainder between -512 and 512. Adding this bias makes the remainder
+/// positive.
 const BIAS: i128 = 0x800;
 
 /// One value of a column that mixes types.
@@ -22,7 +24,7 @@ pub enum Variant<'a> {
     Int(i64),
     /// A number that is not represented as an integer.
     Double(f64),
-    /// Text. Lists, maps and bytes are the text of their JSON.
+    /// A string. Lists, maps and bytes are given as JSON text.
     Text(&'a str),
 }
 
@@ -43,7 +45,8 @@ impl<'a> Variant<'a> {
         };
     }
 
-    /// Decodes a cell. Unmarked text is returned unchanged, so this is safe on an ordinary text column.
+    /// Decodes one value of a variant column. Text without the type marker is returned unchanged, so this is safe on an
+    /// ordinary text column.
     pub fn decode(cell: &'a str) -> Self {
         let typed = || match cell.strip_prefix(MARK)?.split_at_checked(1)? {
             ("b", digit) => Some(Variant::Bool(digit == "1")),
@@ -60,7 +63,7 @@ impl<'a> Variant<'a> {
         typed().unwrap_or(Variant::Text(cell))
     }
 
-    /// Appends the value as a column of text shows it.
+    /// Appends the value as plain text, as it would appear in a string column.
     pub fn write_text(self, out: &mut Vec<u8>) {
         match self {
             Variant::Text(text) => out.extend_from_slice(text.as_bytes()),

@@ -1,4 +1,4 @@
-//! Writes one object from the full or thin batches of a log range.
+//! Writes one block from the full or thin batches in a range of a partition's log.
 
 use std::collections::BTreeMap;
 
@@ -59,13 +59,13 @@ impl WriteOptions {
 /// An object to store, and its catalog entry.
 #[derive(Clone, Debug)]
 pub struct EncodedBlock {
-    /// The block's description; `bytes` is set.
+    /// The block's catalog entry, including its size in bytes.
     pub block: v1::Block,
     /// The encoded Parquet file.
     pub bytes: Bytes,
 }
 
-/// Writes one L0 object from the full or thin batches of a log range, given in log order.
+/// Writes one level 0 (not yet compacted) block from the full or thin batches of a log range, given in log order.
 ///
 /// Rows are sorted by tenant, service and time. Metric points are sorted by tenant, name, series and time, with one row
 /// per series. Row groups never mix tenants. The batches must cover positions `from < p <= to` of the partition's log.
@@ -220,7 +220,7 @@ impl BlockWriter {
         Ok(built.rows as u64)
     }
 
-    /// Finishes the object. The footer gets the full description, and the returned one is for the catalog.
+    /// Finishes the block, and stores `block` in its footer. The returned catalog entry omits the block's origin.
     pub fn finish(mut self, mut block: v1::Block) -> Result<EncodedBlock, BlockError> {
         if let Some((filter, bytes)) = self.traces.finish(self.file.position()) {
             block.trace_filter = Some(filter);

@@ -57,7 +57,7 @@ async fn damage_is_an_error_or_harmless() {
             if rng.random_bool(0.3) {
                 bytes.truncate(rng.random_range(0..bytes.len()));
             } else {
-                // Half of the damage hits the footer, where the reader trusts most.
+                // Aim half of the damage at the footer, because the reader relies most on those bytes.
                 let from = if rng.random() { 0 } else { bytes.len() - bytes.len() / 4 };
                 for _ in 0..rng.random_range(1..4) {
                     let at = rng.random_range(from..bytes.len());
@@ -84,7 +84,7 @@ async fn every_flipped_bit_is_found_and_changes_no_row() {
         let whole = sample(signal, &mut rng);
         assert_eq!(verify(&support::store(&whole).await, support::PATH).await.unwrap(), Verified::Whole);
         let (rows, bits) = (read_all(&whole, signal).await.unwrap(), whole.bytes.len() * 8);
-        // These bits say whether there are checksums, and where.
+        // The trailer of the checksums says whether the block has checksums, and where they start.
         let label = whole.bytes.windows(8).rposition(|magic| magic == b"BONGHWA1").unwrap() * 8;
         let delicate = (label - 96..label + 64).chain(bits - 64..bits);
         for bit in delicate.chain((0..300).map(|_| rng.random_range(0..bits))) {

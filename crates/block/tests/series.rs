@@ -174,7 +174,7 @@ async fn rows_can_be_picked() {
         let expected: Vec<_> = picked.iter().cloned().flatten().map(|row| all[row].clone()).collect();
         assert_eq!(found, expected, "{picked:?}");
     }
-    // Without lists there is still a row for each series.
+    // A scan without list columns still returns one row per series.
     let ranges = [RowRange { row_group: 0, rows: 10..20 }];
     let plan = reader.plan_rows(&tenant, &columns[..1], &ranges).unwrap();
     let batches: Vec<RecordBatch> = reader.scan(plan).try_collect().await.unwrap();

@@ -157,7 +157,7 @@ async fn requests_are_kept_to() {
     let of_service = SeriesRequest { services: std::slice::from_ref(&service), ..request((0, 1), &columns) };
     let rows = shown(&index.read(&of_service).unwrap()).0;
     assert!(rows.iter().all(|row| row.split('\u{1f}').nth(8) == Some(&service)));
-    // A column that is not a per-series column.
+    // A request for a column that has one value per sample must fail.
     let unknown = [Column::Base("value")];
     let error = index.read(&request((0, 1), &unknown)).unwrap_err().to_string();
     assert!(error.contains("value"), "{error}");

@@ -14,7 +14,7 @@ use bonghwa_model::{Signal, TenantId};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-/// Returns batches whose rows are spread over several requests.
+/// Generates random metric batches, and splits the rows of each among several write requests.
 fn requests(rng: &mut StdRng) -> support::TenantBatches {
     let mut requests = Vec::new();
     for (tenant, batch) in support::batches(Signal::Metrics, rng) {
@@ -58,7 +58,8 @@ fn a_block_is_the_same_to_the_byte() {
     assert!(thin > 200, "{thin}");
 }
 
-/// Another leader may have flushed the first requests. Then the batches with the labels are not among the pieces.
+/// Another leader may have flushed the first requests. Then the batches with the labels are not part of this flush or
+/// tail.
 #[tokio::test]
 async fn the_last_requests_show_the_same_in_a_block_and_in_a_tail() {
     let rows = |shown: Vec<_>| {

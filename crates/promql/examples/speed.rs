@@ -1,4 +1,4 @@
-//! How long evaluation takes, on one thread and without storage: 20,000 series, 194 steps.
+//! Measures how long evaluation takes, on one thread and without storage: 20,000 series, 194 steps.
 //!
 //! `cargo run --release -p bonghwa-promql --example speed`
 
@@ -9,7 +9,7 @@ use bonghwa_timeseries::{Error, Evaluation, Labels, Params, Series};
 
 const SERIES: usize = 20_000;
 const STEPS: i64 = 194;
-/// A sample every 15 s.
+/// The number of samples per series. The samples are 15 s apart.
 const SAMPLES: i64 = 200;
 
 struct Data {

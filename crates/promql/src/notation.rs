@@ -33,7 +33,7 @@ pub fn parse_values(text: &str) -> Result<Vec<Item>, String> {
     Ok(items)
 }
 
-/// Returns where the metric ends and its values begin.
+/// Returns the offset in the line at which the metric name and labels end and the values begin.
 fn metric_end(line: &str) -> usize {
     let (mut quote, mut depth, mut escaped) = (None, 0, false);
     for (i, c) in line.char_indices() {
@@ -168,7 +168,8 @@ fn combine(a: &Histogram, b: &Histogram, sign: char) -> Histogram {
             }
         }
     }
-    // As in histogram addition, a gauge gives a gauge, and different hints give unknown.
+    // As in histogram addition, the result is a gauge if either input is. Otherwise, different reset hints give an
+    // unknown hint.
     sum.hint = match (a.hint, b.hint) {
         (x, y) if x == y => x,
         (ResetHint::Gauge, _) | (_, ResetHint::Gauge) => ResetHint::Gauge,

@@ -11,7 +11,7 @@ use std::process::Command as Process;
 
 use script::{Command, Store, check::check, parse};
 
-/// The minimum number of cases, to detect lost ones.
+/// The minimum number of test cases in the corpus. A lower count means that cases were lost.
 const CASES: usize = 1_500;
 
 /// The number of additional random cases.

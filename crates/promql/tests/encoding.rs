@@ -31,7 +31,7 @@ fn histogram() -> impl Strategy<Value = Arc<Histogram>> {
     })
 }
 
-/// Floats and histograms by time.
+/// The floats and the histograms of one series, each with its time.
 type Points = (Vec<(i64, f64)>, Vec<(i64, Arc<Histogram>)>);
 
 fn points() -> impl Strategy<Value = Points> {

@@ -59,7 +59,7 @@ fn work_is_known_where_it_is_what_was_kept() {
     for text in ["max_over_time(x[1h:1s])", "x @ 0 + x", "sum(rate(x[5m] @ end()))"] {
         assert_eq!(plan(text, range()).work(), None, "{text}");
     }
-    // Eleven steps for each of the three expressions, and for the added vector.
+    // The estimate is eleven steps for each of the three expressions, plus the precomputed values of `time()`.
     assert_eq!(plan("x + time()", range()).work(), Some(4 * 11));
 }
 
@@ -101,7 +101,8 @@ fn limits_end_a_query_with_their_number() {
     assert!(run(plan("sum(x_total)", with(Limits { points: 11, ..most })), 1).is_ok());
     let steps = Evaluation::new(&Query::parse("x").unwrap(), with(Limits { points: 10, ..most }));
     assert!(matches!(steps, Err(Error::Limit { what: "points", limit: 10, .. })));
-    // The limit also covers values without series, ranges, and labels built from values.
+    // The limit on points also covers values that come from no series, the raw samples of ranges, and the labels that
+    // `count_values` builds.
     for text in [
         "vector(time()) + vector(time())",
         "time() + time() + time()",
@@ -208,7 +209,8 @@ fn sets_of_many_series_are_matched_once() {
     const SERIES: usize = 20_000;
     let times = [0];
     for (text, expected) in [("x and on () y", SERIES), ("x unless on () y", 0), ("x or on () y", SERIES)] {
-        // After five minutes no series has a value, and each would be looked at.
+        // No series has a value after five minutes. At those steps, a search for a match would have to check every
+        // series.
         let evaluation = plan(text, Params::range(0, 20 * MINUTE, 2 * MINUTE));
         let folds = ["x", "y"].iter().enumerate().map(|(selection, name)| {
             let mut fold = evaluation.fold(selection).unwrap();

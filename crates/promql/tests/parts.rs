@@ -1,4 +1,5 @@
-//! Runs the corpus in parts. Splitting a divisible query by steps, or any query by series, must not change its result.
+//! Runs the corpus with each query split into parts. Splitting by series must never change the result. Splitting by
+//! steps must not change it if the query's steps are independent.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
@@ -55,7 +56,7 @@ fn every_divisible_case_is_the_same_in_parts() {
         }
         cases += 1;
         let last = (params.end_ms - params.start_ms) / params.step_ms;
-        // Three ways to cut: at every step, in the middle, and after the first step.
+        // Split the query's time range in three ways: at every step, in the middle, and after the first step.
         let cuts = [(1..=last.min(20)).collect(), vec![last.div_euclid(2).max(1)], vec![1]];
         cuts.iter().filter_map(|cuts| in_parts(store, &case.query, params.clone(), cuts).err()).collect()
     });

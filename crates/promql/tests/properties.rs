@@ -1,4 +1,4 @@
-//! Properties of any query: text and tree agree, nothing panics.
+//! Property tests on random queries: a printed query parses back to the same tree, and nothing panics.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
@@ -142,7 +142,7 @@ proptest! {
         let _ = Query::parse(&words.join(" "));
     }
 
-    /// A divisible query gives the same result in parts as in one piece.
+    /// A query with independent steps gives the same result whether or not its time range is split.
     #[test]
     fn parts_are_the_whole(text in vector(), cuts in proptest::collection::btree_set(1i64..13, 1..4)) {
         if !Query::parse(&text).is_ok_and(|query| query.is_divisible()) {
@@ -153,7 +153,7 @@ proptest! {
         prop_assert!(same.is_ok(), "{} at {:?}: {:?}", text, cuts, same);
     }
 
-    /// For any query, any series may be folded on another node.
+    /// Every query gives the same result when some of its series are folded on other nodes.
     #[test]
     fn shares_are_the_whole(text in vector(), instant in any::<bool>(), count_steps in any::<bool>()) {
         if Query::parse(&text).is_err() {

@@ -1,5 +1,5 @@
-//! Encoded folds have bounded chunks, are rejected if they do not fit the query, and count against the receiver's
-//! limits.
+//! Tests folds that are sent between nodes. Their chunks have a bounded size. The receiver rejects folds that do not
+//! match its query, and counts the others against its limits.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
@@ -46,7 +46,7 @@ fn sent(query: &str, series: std::ops::Range<usize>) -> Vec<Vec<u8>> {
     evaluation.encode(folds).unwrap().collect()
 }
 
-/// Returns the answer of a receiver that has no series of its own.
+/// Decodes the chunks and finishes the query, as a node that has read no series itself.
 fn answer(asker: Evaluation, chunks: &[Vec<u8>], most_bytes: u64) -> Result<Answer, DecodeError> {
     let mut decoder = asker.decoder(most_bytes);
     chunks.iter().try_for_each(|chunk| decoder.push(chunk))?;
@@ -59,7 +59,8 @@ fn count(answer: &Answer) -> usize {
     series.len()
 }
 
-/// Queries that cover rows, each kind of cells, and raw samples.
+/// Queries that cover the kinds of data that a fold can send: values per series, the running state of `sum`, `avg`,
+/// `max` and `stddev`, and raw samples.
 const QUERIES: [&str; 6] = [
     "x",
     "sum by (pod) (x)",

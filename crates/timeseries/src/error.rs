@@ -30,7 +30,7 @@ pub enum Error {
     /// The text is not a query: HTTP 400, `bad_data`.
     #[error(transparent)]
     Parse(#[from] ParseError),
-    /// Start, end or step make no sense: HTTP 400, `bad_data`.
+    /// The query's start, end or step is invalid: HTTP 400, `bad_data`.
     #[error("{0}")]
     Params(String),
     /// The query cannot be evaluated over these series: HTTP 422, `execution`.

@@ -1,4 +1,4 @@
-//! Label sets: immutable, sorted, shared, with their hash.
+//! Immutable label sets. Each is sorted by name, reference-counted, and stores its hash.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -23,7 +23,7 @@ pub fn is_label_name(name: &str) -> bool {
 pub struct Labels(Arc<Inner>);
 
 struct Inner {
-    /// Names and values one after another.
+    /// All label names and values, concatenated.
     text: Box<str>,
     /// Where each name and its value end in `text`.
     ends: Box<[(u32, u32)]>,
@@ -67,7 +67,7 @@ impl Labels {
         Self(Arc::new(Inner { text: text.into(), ends: ends.into(), hash }))
     }
 
-    /// Returns number of labels.
+    /// Returns the number of labels.
     pub fn len(&self) -> usize {
         self.0.ends.len()
     }
@@ -189,7 +189,8 @@ impl Hash for Labels {
 
 impl Ord for Labels {
     fn cmp(&self, other: &Self) -> Ordering {
-        // Series of one answer share their first labels, so those are skipped as bytes.
+        // The series of one answer often start with the same labels. Skip that common prefix with a fast byte
+        // comparison.
         let [own, others] = [self, other].map(|labels| labels.0.text.as_bytes().as_chunks::<8>().0);
         let bytes = 8 * own.iter().zip(others).take_while(|(a, b)| a == b).count();
         let equal = self.0.ends.iter().zip(&other.0.ends).take_while(|(a, b)| a == b && a.1 as usize <= bytes).count();

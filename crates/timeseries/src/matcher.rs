@@ -1,4 +1,4 @@
-//! Label matchers, compiled.
+//! Label matchers, and the compilation of their regular expressions.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -9,7 +9,7 @@ use regex::{Regex, RegexBuilder};
 use crate::plain::Plain;
 use crate::re2;
 
-/// How a matcher compares.
+/// The operator of a label matcher.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum MatchOp {
     /// `=`: the label equals the value.
@@ -46,7 +46,7 @@ pub struct Matcher {
     pattern: Option<Arc<Pattern>>,
 }
 
-/// A regular expression over a whole value.
+/// A regular expression that must match a whole label value.
 #[derive(Debug)]
 pub(crate) struct Pattern {
     pub regex: Regex,
@@ -156,7 +156,7 @@ struct Patterns(Mutex<HashMap<String, Arc<Pattern>>>);
 impl Patterns {
     /// The maximum number of cached patterns.
     const MOST: usize = 64;
-    /// The size limit of a cached program, and of the state that it builds while running.
+    /// The size limit in bytes of a cached, compiled regex, and of the state that it builds while matching.
     const BYTES: usize = 128 * 1024;
     /// The maximum pattern length in bytes. Parsing takes about 200 times as much memory.
     const LONGEST: usize = 512 * 1024;
@@ -174,7 +174,7 @@ impl Patterns {
         if re2::repeats_twice(&translated) {
             return Err(format!("invalid nested repetition operator in {pattern:?}"));
         }
-        // Compiled alone first: `a)(b` would be valid inside the parentheses below.
+        // Validate the pattern before anchoring it, because the added parentheses would make `a)(b` valid.
         Regex::new(&translated).map_err(|error| error.to_string())?;
         let whole = format!("^(?s:{translated})$");
         let small = RegexBuilder::new(&whole).size_limit(Self::BYTES).dfa_size_limit(Self::BYTES).build();

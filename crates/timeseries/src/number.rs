@@ -3,7 +3,7 @@
 use std::fmt::Write;
 use std::ops::Range;
 
-/// The range in which `ryu` writes the shortest digits without an exponent. Above, all values are integers.
+/// The range in which `ryu` writes the shortest digits without an exponent. Above this range, all floats are integers.
 const PLAIN: Range<f64> = 1e-4..9_007_199_254_740_992.0;
 
 /// Formats a value for Prometheus labels and scalars: Go's `strconv.FormatFloat(v, 'f', -1, 64)`, `+Inf`, `-Inf`,
@@ -25,8 +25,8 @@ pub fn push(out: &mut String, value: f64) {
         // `ryu` rounds ties to even, like Go and unlike Rust.
         out.push_str(ryu::Buffer::new().format_finite(value));
     } else if value.is_finite() {
-        // Rust writes the shortest digits that read back, without an exponent, as Go's 'f' -1 does. Writing into a
-        // String cannot fail.
+        // Rust writes the shortest digits that parse back to the same value, without an exponent, as Go's 'f' -1 does.
+        // Writing into a String cannot fail.
         let _ = write!(out, "{value}");
     } else if value.is_nan() {
         out.push_str("NaN");

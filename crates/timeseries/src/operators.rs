@@ -101,7 +101,7 @@ impl AggregateOp {
         Self::ALL.iter().find(|(op, _)| *op == self).map_or("", |(_, name)| name)
     }
 
-    /// Returns the type of its parameter, if it has one.
+    /// Returns the type of the operator's parameter, if it has one.
     pub fn param(self) -> Option<Type> {
         match self {
             Self::Topk | Self::Bottomk | Self::Limitk | Self::LimitRatio | Self::Quantile => Some(Type::Scalar),

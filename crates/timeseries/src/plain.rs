@@ -4,7 +4,7 @@
 use regex_syntax::ParserBuilder;
 use regex_syntax::hir::{Class, Hir, HirKind, Repetition};
 
-/// A pattern over a whole value.
+/// A pattern of only literals and wildcards, which must match a whole label value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Plain {
     /// One of these values: `a|b`. They are sorted.

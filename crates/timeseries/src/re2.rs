@@ -50,9 +50,9 @@ fn escape(rest: &mut Peekable<Chars>, out: &mut String) {
                 through('}', rest, out);
             }
         }
-        // Valid only outside brackets. Inside them, both engines reject it.
+        // `\b` and `\B` are valid only outside brackets. Inside brackets, both RE2 and `regex` reject them.
         Some(c @ ('b' | 'B')) => out.push_str(&format!("(?-u:\\{c})")),
-        // In RE2 these are literals, not word boundaries.
+        // In RE2 `\<` and `\>` are literals, not word boundaries.
         Some(c @ ('<' | '>')) => out.push(c),
         Some(c) => match ascii(c) {
             Some(class) => out.push_str(class),
@@ -114,7 +114,7 @@ fn class(rest: &mut Peekable<Chars>, out: &mut String) {
 fn in_class(c: char, rest: &mut Peekable<Chars>, out: &mut String) {
     match c {
         '\\' if !matches!(rest.peek(), Some('b' | 'B')) => escape(rest, out),
-        // `[:alpha:]` means the same in both engines.
+        // `[:alpha:]` means the same in RE2 and `regex`.
         '[' if rest.peek() == Some(&':') => {
             out.push('[');
             through(']', rest, out);
@@ -152,7 +152,7 @@ fn begins_repetition(mut rest: Peekable<Chars>) -> bool {
     rest.next() == Some('}')
 }
 
-/// Returns whether something is repeated twice, as in `a**`, which RE2 refuses.
+/// Returns whether the pattern has two repetition operators in a row, as in `a**`. RE2 rejects such patterns.
 pub(crate) fn repeats_twice(pattern: &str) -> bool {
     // Count consecutive repetition operators. A `?` after the first one makes it lazy.
     let (mut operators, mut lazy, mut escaped, mut class) = (0, false, false, false);

@@ -134,7 +134,7 @@ fn rest_value(text: &str, common: &mut Common) -> (Kind, u64) {
     }
 }
 
-/// Decodes a single-key map that may encode a value that JSON lacks.
+/// Decodes a single-key JSON object if it stands for a value that JSON cannot represent, such as bytes or NaN.
 fn marker(text: &str) -> Option<Value> {
     let may_be = ["{\"bytesValue\":", "{\"doubleValue\":"].iter().any(|start| text.starts_with(start));
     let value = may_be.then(|| nested::parse(text))?;

@@ -124,7 +124,7 @@ impl Ids<'_> {
     }
 }
 
-/// One list per row, either empty or with one value per sample.
+/// A list column. Each row's list is either empty or has one value per sample.
 pub(super) struct List<'a>(Option<&'a ListArray>);
 
 impl<'a> List<'a> {

@@ -1,4 +1,5 @@
-//! The items in physical rows, and their sort keys. A row holds one log record, one span, or many samples.
+//! Reads the items (log records, spans or samples) in stored rows, and their sort keys. A row holds one log record, one
+//! span, or many samples.
 
 use bonghwa_model::Signal;
 

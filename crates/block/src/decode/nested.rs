@@ -16,7 +16,7 @@ impl<'de> Deserialize<'de> for Ordered {
     }
 }
 
-/// The content of a wrapper. A map here is always a plain map, whatever its key is.
+/// The value inside a `kvlistValue` wrapper. A map here is never decoded as bytes or a float, whatever its key is.
 struct Plain(Value);
 
 impl<'de> Deserialize<'de> for Plain {
@@ -76,7 +76,7 @@ impl<'de> Visitor<'de> for OrderedVisitor {
             map.push((key, value));
         }
         if map.len() > 1 || self.plain {
-            // This is an ordinary key that has the wrapper's name.
+            // In this map, `kvlistValue` is an ordinary key and does not mark a wrapped map.
             for (_, value) in map.iter_mut().filter(|(key, _)| key == WRAPPER) {
                 if let Value::Map(inner) = value {
                     *value = unwrap(std::mem::take(inner));
@@ -90,7 +90,7 @@ impl<'de> Visitor<'de> for OrderedVisitor {
 /// The JSON key that wraps a map which could be mistaken for an encoded value, such as bytes.
 const WRAPPER: &str = "kvlistValue";
 
-/// Decodes a single-key map if it encodes a value that JSON lacks.
+/// Decodes a single-key map if it stands for a value that JSON cannot represent, such as bytes or NaN.
 fn unwrap(mut map: Vec<(String, Value)>) -> Value {
     match &mut map[..] {
         [(key, Value::Map(inner))] if key == WRAPPER => Value::Map(std::mem::take(inner)),

@@ -1,4 +1,4 @@
-//! Column chunks of dictionary columns, encoded from keys that are known already.
+//! Encodes Parquet column chunks for columns whose dictionary keys are already known.
 //!
 //! The Parquet crate's writer would hash every value again to find its key; most
 //! columns of a block have a handful of values in long runs.
@@ -18,7 +18,8 @@ use super::Compressor;
 use super::rle;
 use crate::physical::{DictValues, Keys, NULL};
 
-/// Text bounds are truncated to this length. Longer ones would cost more than they save.
+/// The minimum and maximum of a text column are truncated to this many bytes. Longer bounds would cost more than they
+/// save.
 const MAX_BOUND: usize = 64;
 
 /// A column chunk's bytes and footer metadata.
@@ -363,7 +364,7 @@ fn upper(value: Vec<u8>) -> Option<Vec<u8>> {
     None
 }
 
-/// Returns the physical type that a kind of values is stored as.
+/// Returns the Parquet physical type in which these dictionary values are stored.
 pub(super) fn physical_type(values: &DictValues) -> Type {
     match values {
         DictValues::Text(_) => Type::BYTE_ARRAY,

@@ -24,7 +24,7 @@ use crate::physical::PhysicalColumn;
 use crate::write::WriteOptions;
 
 /// Approximate uncompressed size of a page of sample lists. A page holds few series, so that reading one series does
-/// not decode a thousand. Packed integers take far less than the eight bytes of a float.
+/// not decode a thousand others. Packed integers take far less than the eight bytes of a float.
 const INTEGERS_PAGE_BYTES: usize = 4 * 1024;
 const TIMES_PAGE_BYTES: usize = 32 * 1024;
 const FLOATS_PAGE_BYTES: usize = 128 * 1024;
@@ -139,7 +139,8 @@ impl FileEncoder {
     }
 }
 
-/// Returns whether to write bounds for a column. They are useless if its values are spread over all pages.
+/// Returns whether to write a column's minimum and maximum. They are useless for pruning if the column's values are
+/// spread over all pages.
 fn has_bounds(column: &str) -> bool {
     !matches!(
         column,

@@ -22,7 +22,7 @@ pub(super) fn run(out: &mut Vec<u8>, value: u32, length: usize, width: u8) {
     out.extend_from_slice(&value.to_le_bytes()[..usize::from(width).div_ceil(8)]);
 }
 
-/// Appends values that do not repeat, eight at a time; the last eight are filled up with 0.
+/// Appends bit-packed values in groups of eight. The last group is padded with zeros.
 fn packed(out: &mut Vec<u8>, values: &[u32], width: u8) {
     // 63 groups of eight: the longest run whose header is one byte.
     for part in values.chunks(63 * 8) {
@@ -56,7 +56,8 @@ pub(super) fn hybrid(out: &mut Vec<u8>, values: &[u32], width: u8) {
             end += 1;
         }
         if end - at >= 8 {
-            // Literals come in groups of eight. Fill the last group with values from the run.
+            // Bit-packed values come in groups of eight. Fill the last group with values from the repeated run that
+            // follows.
             let borrowed = (8 - (at - literal) % 8) % 8;
             if end - at - borrowed >= 8 {
                 packed(out, &values[literal..at + borrowed], width);

@@ -1,4 +1,4 @@
-//! Collects the hashes of a row group's granules from its columns.
+//! Builds a row group's Bloom filters from the hashes of the tokens and trace ids in each granule.
 
 use arrow_array::Array;
 use arrow_array::cast::AsArray;
@@ -14,8 +14,8 @@ use crate::physical::{DictValues, Keys, NULL, PhysicalColumn, Texts};
 /// The size of the cache of recent hashes. Most tokens of a granule repeat, and a cache is cheaper than a set.
 const RECENT: usize = 1 << 13;
 
-/// A row group of series gets a filter only if it has at least this many granules. With fewer, reading the labels is
-/// just as fast.
+/// A row group of metrics gets a token filter only if it has at least this many granules. With fewer, reading the
+/// labels is just as fast.
 const LEAST_GRANULES: usize = 16;
 
 /// The hashes of one granule, with most duplicates removed.

@@ -1,9 +1,8 @@
 //! One split-block Bloom filter per granule, laid out so that a lookup reads one short byte range.
 //!
-//! A filter has `lines` lines of 256 bits for each of its granules. A value's hash
-//! picks one line, and eight bits in it. Line `l` of all granules lies together:
-//! `bytes[(l * granules + granule) * 32..]`. So a look-up of one value reads
-//! `granules * 32` bytes, however many values the filter holds.
+//! A filter has `lines` lines of 256 bits for each of its granules. A value's hash picks one line, and eight bits in
+//! it. Line `l` of all granules is stored contiguously: `bytes[(l * granules + granule) * 32..]`. So a look-up of one
+//! value reads `granules * 32` bytes, however many values the filter holds.
 
 /// The size in bytes of a line, which is one 256-bit block of the Bloom filter.
 pub(crate) const LINE: usize = 32;
@@ -31,7 +30,8 @@ pub(super) fn build(granules: &[Vec<u64>]) -> (u32, Vec<u8>) {
     let lines_for = |values: usize| (values * BITS_PER_VALUE).div_ceil(LINE * 8);
     let most = granules.iter().map(Vec::len).max().unwrap_or(0);
     let mean = granules.iter().map(Vec::len).sum::<usize>() / granules.len().max(1);
-    // The filters of all granules have the same size, so a few granules with many values must not set it.
+    // All granules get filters of the same size. Cap that size, so that a few granules with many values do not inflate
+    // every filter.
     let lines = lines_for(most).min(lines_for(mean + mean / 3)).max(1);
     let mut words = vec![0u32; lines * granules.len() * 8];
     for (granule, hashes) in granules.iter().enumerate() {

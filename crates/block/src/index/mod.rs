@@ -39,7 +39,7 @@ pub(crate) enum FilterKind {
     TraceIds = 2,
 }
 
-/// One filter of one row group; see [`filter`].
+/// The location and size of one Bloom filter of a row group. See [`filter`] for its layout.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct FilterEntry {
     #[prost(enumeration = "FilterKind", tag = "1")]
@@ -72,7 +72,7 @@ pub(crate) struct RowGroupIndex {
     pub trace_bounds: Vec<u8>,
 }
 
-/// The root of a block's own index.
+/// The metadata that Bonghwa adds to a Parquet file: the block's catalog entry and the locations of its indexes.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Directory {
     #[prost(uint32, tag = "1")]
@@ -84,7 +84,7 @@ pub(crate) struct Directory {
     pub granule_rows: u32,
     #[prost(message, repeated, tag = "4")]
     pub row_groups: Vec<RowGroupIndex>,
-    /// Whether the block has a [`crate::checksums`].
+    /// Whether the block has checksums. See [`crate::checksums`] for their format.
     #[prost(bool, tag = "5")]
     pub has_checksums: bool,
     /// Only blocks of logs have a gram index. Small blocks and those of the first release have none.

@@ -1,8 +1,8 @@
 //! Two indexes for a block whose spans are sorted by trace id.
 //!
 //! One Bloom filter covers the whole block. The catalog points to it, so a lookup can rule out the block without
-//! loading its footer. The footer has the block's checksums, so each line of this filter needs a checksum of its own.
-//! Within the block, the first id of each granule shows where a trace is.
+//! loading its footer. The footer has the block's checksums, so each line (256 bits) of this filter needs a checksum of
+//! its own. Within the block, the first id of each granule shows where a trace is.
 
 use std::ops::Range;
 
@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{LINE, candidates, filter, hash_trace_id, line_of};
 
-/// The bytes of one line of the filter, with its checksum.
+/// The size in bytes of one 256-bit line of the Bloom filter, including its checksum.
 pub(crate) const CHECKED_LINE: u64 = LINE as u64 + 4;
 
 /// Collects the trace ids of a block.
@@ -51,7 +51,8 @@ pub(crate) fn line_range(filter: v1::TraceFilter, id: &[u8; 16]) -> Range<u64> {
     start..start + CHECKED_LINE
 }
 
-/// Returns whether the line that was read at `offset` may hold a trace id. A damaged line rules out nothing.
+/// Returns whether the Bloom filter line that was read at `offset` may hold a trace id. Returns true if the line is
+/// damaged.
 pub(crate) fn may_hold(line: &[u8], offset: u64, id: &[u8; 16]) -> bool {
     let (bits, stored) = line.split_at(LINE);
     stored != checksum(bits, offset) || candidates(hash_trace_id(id), bits).all(|may| may)

@@ -15,7 +15,7 @@ use crate::json_scan::{entries, unquote};
 use crate::layout::{Layout, Owner};
 use crate::{BlockError, Variant};
 
-/// The possible sources of an attribute. The first source that has a value wins.
+/// The physical columns that may hold an attribute. The first column that has a value wins.
 pub(super) struct AttributeOutput {
     sources: Vec<Source>,
     value_type: ValueType,
@@ -38,7 +38,7 @@ enum Found<'a> {
     Json(&'a str),
 }
 
-/// An attribute source, bound to the arrays of one batch.
+/// One physical column that may hold the attribute, with its values for one batch.
 enum Values<'a> {
     Str(&'a StringArray),
     Int(&'a Int64Array),

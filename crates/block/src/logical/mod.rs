@@ -51,7 +51,7 @@ enum Output {
     List(usize),
     /// The end of a span, from its start and duration.
     End { start: usize, duration: usize },
-    /// The start times of a series, from the shared start time or the per-sample list.
+    /// The start times of a series' samples, from either their common start time or the per-sample list.
     Starts { shared: usize, each: usize },
     /// All attributes as a JSON object.
     Object(ObjectOutput),
@@ -65,15 +65,16 @@ enum Output {
 pub(crate) struct Mapping {
     schema: SchemaRef,
     outputs: Vec<Output>,
-    /// For metrics read as one row per sample: the list whose length is the sample count of a series.
+    /// The index of the `times` list, whose length is a series' sample count. Set only if metrics are read as one row
+    /// per sample.
     times: Option<usize>,
     /// Physical columns that must be read, by index.
     pub needed: BTreeSet<usize>,
 }
 
 impl Mapping {
-    /// Plans the columns. `rest_holds` returns whether the `rest` column may hold a key. If not, that column is not
-    /// read.
+    /// Plans how to build the logical columns. `rest_holds` returns whether the `rest` column may hold a key. If not,
+    /// that column is not read.
     pub fn new(
         layout: &Layout,
         columns: &[Column],
@@ -99,7 +100,6 @@ impl Mapping {
                 Column::List("start_times") => {
                     Output::Starts { shared: index("start_time")?, each: index("start_times")? }
                 }
-                // Return the list unchanged.
                 Column::List(name) => Output::Copy(index(name)?),
                 Column::Attribute { scope, key, value_type } => {
                     let owners: &[Owner] = match scope {

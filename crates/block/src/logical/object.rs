@@ -1,5 +1,5 @@
-//! All attributes of a row as one JSON object, put together from the attributes'
-//! own columns and the rest, sorted by key.
+//! Builds one JSON object, sorted by key, with all attributes of a row. It combines the promoted columns and the `rest`
+//! column.
 
 use std::sync::Arc;
 

@@ -11,17 +11,17 @@ use crate::decode::{Gatherer, Items};
 use crate::layout::Order;
 use crate::read::{BlockReader, Comparison, Op, Predicate, Scalar};
 
-/// The initial estimate of an item's size in memory, in bytes.
+/// The initial estimate of the memory size of one log record, span or sample, in bytes.
 const FIRST_GUESS: usize = 256;
-/// The number of keys sampled to halve a range.
+/// The number of sort keys that are sampled to find the middle of a key range.
 const LOOKED_AT: usize = 1024;
 
-/// The read position within a window.
+/// The read position within a time window of the merge.
 #[derive(Default)]
 pub(super) struct Cursor {
     from: Option<Key>,
     ended: bool,
-    /// The number of items in the chunks so far.
+    /// The number of log records, spans or samples in the chunks read so far.
     items: u64,
     bytes: u64,
 }
@@ -56,7 +56,7 @@ impl Merge {
         Ok(None)
     }
 
-    /// Adds a block's rows in a key range. Shortens the range if there are too many.
+    /// Adds a block's rows in a key range. Shortens the range if there are too many rows.
     async fn gather(
         &mut self,
         block: &BlockReader,

@@ -44,11 +44,11 @@ impl KeyRange {
 /// The maximum number of sampled keys.
 const MOST: usize = 4096;
 
-/// Every n-th key of a window.
+/// A sample of the sort keys in a time window: every n-th key.
 #[derive(Clone, Debug)]
 pub(super) struct Sample {
     keys: Vec<Key>,
-    /// The number of items per sampled key.
+    /// The number of log records, spans or samples that each sampled key represents.
     stride: u64,
     seen: u64,
 }
@@ -80,7 +80,8 @@ impl Sample {
         self.keys.sort_unstable();
     }
 
-    /// Returns the key about `items` items after `from`, or `None` if no more items than that remain.
+    /// Returns the sort key that is about `items` log records, spans or samples after `from`. Returns `None` if at most
+    /// that many remain.
     pub fn after(&self, from: Option<&Key>, items: u64) -> Option<Key> {
         let start = from.map_or(0, |from| self.keys.partition_point(|key| key < from));
         let steps = usize::try_from(items / self.stride).unwrap_or(usize::MAX).max(1);

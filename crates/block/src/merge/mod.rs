@@ -31,7 +31,7 @@ pub struct MergeOptions {
     pub write: WriteOptions,
     /// Bytes that a merge may hold in memory, its output included.
     pub memory_bytes: usize,
-    /// Rows are split at the multiples of this many nanoseconds since 1970.
+    /// The length of a time window in nanoseconds. Output blocks are split at its multiples, counted from 1970.
     pub window_nanos: i64,
 }
 
@@ -93,13 +93,13 @@ impl Merge {
         self.peak
     }
 
-    /// Starts reading a window.
+    /// Starts reading the rows of a time window.
     pub fn window(&self, window: Window) -> WindowRows {
         WindowRows { cursor: Cursor::default(), window }
     }
 }
 
-/// A window that is being read.
+/// The state of reading one time window's rows.
 pub struct WindowRows {
     cursor: Cursor,
     window: Window,

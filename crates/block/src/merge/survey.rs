@@ -21,7 +21,7 @@ pub struct Survey {
     pub windows: Vec<Window>,
     /// The number of log records, spans or samples that the merge keeps.
     pub kept: u64,
-    /// The number of items to remove.
+    /// The number of log records, spans or samples that deletes and retention remove.
     pub removed: u64,
 }
 
@@ -81,7 +81,7 @@ impl Merge {
         stays: &[bool],
     ) -> Result<(), BlockError> {
         let mut left: Vec<bool> = stays.to_vec();
-        // The items almost always fall into one or two windows.
+        // The rows of one batch almost always fall into one or two time windows.
         while let Some(first) = left.iter().position(|left| *left) {
             let start = window_start(items.time(first), self.options.window_nanos);
             let seen = windows.entry(start).or_default();
@@ -93,7 +93,8 @@ impl Merge {
                         left[item] = false;
                         seen.items += 1;
                         seen.sample.add(items.key(row, item));
-                        // The samples of a series share its attributes: they count once.
+                        // All samples of a series have the same attributes, so count the attributes only for the first
+                        // sample.
                         heads[item] = std::mem::take(&mut head) || self.signal != Signal::Metrics;
                     }
                 }
@@ -123,7 +124,7 @@ fn attribute_columns(layout: &Layout) -> Vec<usize> {
     fixed.chain(layout.promoted.iter().map(|promoted| promoted.index)).collect()
 }
 
-/// Reads the columns that removals need from one block.
+/// Reads the columns of one block that are needed to apply deletes and retention.
 pub(super) struct View<'a> {
     merge: &'a Merge,
     mapping: Mapping,
@@ -145,7 +146,7 @@ impl<'a> View<'a> {
         self.keys.iter().chain(&self.mapping.needed).copied().chain(columns).collect()
     }
 
-    /// Returns, for each item, whether the merge keeps it.
+    /// Returns, for each log record, span or sample, whether the merge keeps it.
     pub fn stays(&self, arrays: &Arrays, items: usize) -> Result<Vec<bool>, BlockError> {
         if self.merge.removals.is_empty() {
             return Ok(vec![true; items]);

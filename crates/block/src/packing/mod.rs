@@ -1,15 +1,15 @@
 //! The storage format of samples. In memory, samples are lists of times and values. Regular times and short decimals
 //! take much less space when stored as small integers:
 //!
-//! | Physical list | Lies in the block as | Read as |
+//! | Physical list | Stored as | Read as |
 //! |---|---|---|
 //! | `times` | `time_step` of the row, `time_offsets` | `min_time + i * time_step + time_offsets[i]`, nanoseconds |
 //! | `ints` | `numbers`, where the row has no `number_scale` | `numbers[i]` |
 //! | `values` | `numbers`, where the row has a `number_scale` | `numbers[i] / 10^number_scale` |
 //! | | `floats` | `floats[i]`, where `numbers[i]` is null |
 //!
-//! `i` counts a row's samples from 0. Nothing is rounded: a value is written as a decimal only where reading it
-//! gives the same bits. Blocks of version 1 have the physical lists as they are.
+//! `i` counts a row's samples from 0. Nothing is rounded: a value is written as a decimal only where reading it gives
+//! the same bits. Blocks of version 1 store the lists unpacked.
 
 mod numbers;
 mod times;

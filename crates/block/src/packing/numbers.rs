@@ -108,7 +108,7 @@ impl<'a> Scales<'a> {
         self.0.is_valid(row).then(|| POWERS[self.0.value(row) as usize])
     }
 
-    /// Returns the integers of rows that have no scale.
+    /// Returns the values of the rows that hold integers. These are the rows without a decimal scale.
     pub fn ints(&self, numbers: &ListArray) -> Result<ListArray, BlockError> {
         if self.0.null_count() == self.0.len() {
             return Ok(numbers.clone());

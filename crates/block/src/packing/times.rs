@@ -40,8 +40,8 @@ pub(super) fn pack(times: &ListArray) -> Result<(Int64Array, ListArray), BlockEr
     Ok((steps.into(), with_items(times, Arc::new(items))?))
 }
 
-/// Returns the typical interval of a series: the median, rounded as coarsely as possible without drifting away by the
-/// last sample.
+/// Returns the typical sample interval of a series. It rounds the median interval to the unit that leaves the least
+/// drift at the last sample. On a tie, the coarsest unit wins.
 fn step(times: &[i64], distances: &mut Vec<i64>) -> i64 {
     distances.clear();
     distances.extend(times.windows(2).map(|pair| pair[1].wrapping_sub(pair[0])));
@@ -77,7 +77,7 @@ pub(super) fn unpack(first: &ArrayRef, steps: &ArrayRef, offsets: &ListArray) ->
     with_items(offsets, Arc::new(times.with_data_type(time_type())))
 }
 
-/// Returns a list with the same offsets but different items.
+/// Returns a list column with the same row boundaries as `list`, but with these items.
 fn with_items(list: &ListArray, items: ArrayRef) -> Result<ListArray, BlockError> {
     let field = Arc::new(Field::new("element", items.data_type().clone(), true));
     ListArray::try_new(field, list.offsets().clone(), items, list.nulls().cloned()).map_err(BlockError::write)

@@ -21,8 +21,8 @@ use crate::{BlockError, Column, time_column};
 /// The maximum number of grams that one query looks up in a block. Needles beyond this limit are not used for pruning.
 const MAX_GRAMS: usize = 256;
 
-/// Returns the grams of alternative needles, in rounds of lookups. A single long needle takes two rounds, because a few of
-/// its grams usually rule out the whole block.
+/// Returns the gram hashes to look up for needles of which any one may match, grouped into rounds of reads. A single
+/// long needle takes two rounds, because a few of its grams usually rule out the whole block.
 fn rounds(any: &[String]) -> Vec<Vec<Vec<u32>>> {
     let texts = Vec::from_iter(any.iter().map(|text| slots_of(text)));
     match &texts[..] {
@@ -110,7 +110,8 @@ impl BlockReader {
         let copied = mapping.only_copied();
         let bytes = |field: &usize| {
             let chunk = self.chunk(row_group, *field)?;
-            // A conversion may expand a dictionary, and the footer does not say how long its texts are.
+            // Converting a column may copy a dictionary's text into every row. The footer does not record text lengths,
+            // so guess.
             let expanded = if copied.contains(field) { 4 } else { 128 };
             Some((chunk.uncompressed_size() / chunk.num_values().max(1)) as usize + expanded)
         };

@@ -59,7 +59,8 @@ impl Footer {
         if size < 12 {
             return Err(BlockError::damaged(path, format!("{size} bytes are too few for a Parquet file")));
         }
-        // The larger a signal's pages are, the smaller is the share of the footer in a block.
+        // Estimate the footer's size as a fraction of the block. Signals with larger pages have relatively smaller
+        // footers.
         let share = match path.as_ref().split('/').next() {
             Some("logs") => 256,
             Some("traces") => 128,
@@ -191,7 +192,7 @@ async fn read_checksums(object: &mut ObjectReader, size: u64, tail: Bytes) -> Re
     Ok(())
 }
 
-/// Returns whether pages follow each other within their column and its rows.
+/// Returns whether the pages' byte offsets and first rows are in order, and inside the column chunk and the row group.
 fn pages_are_in_order(pages: &[PageLocation], column: &ColumnChunkMetaData, rows: i64) -> bool {
     let (start, length) = column.byte_range();
     let mut offset = start as i64;
@@ -228,7 +229,7 @@ pub(super) fn panicked(path: &Path, payload: &(dyn Any + Send)) -> BlockError {
     BlockError::damaged(path, format!("decoding it panicked: {said}"))
 }
 
-/// Reads a block's own description; `bytes` is the object's size.
+/// Reads the catalog entry that a block stores in its footer. The entry's `bytes` field is set to the object's size.
 pub async fn read_footer(store: &Arc<dyn ObjectStore>, path: &str) -> Result<v1::Block, BlockError> {
     let location = parse_path(path)?;
     let size = store.head(&location).await.map_err(|e| BlockError::store(&location, e))?.size;
@@ -277,7 +278,7 @@ impl FooterCache {
         self.state.lock().entries.len()
     }
 
-    /// Returns whether no footer is kept.
+    /// Returns whether the cache is empty.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

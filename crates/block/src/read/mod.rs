@@ -1,4 +1,4 @@
-//! Reading blocks: footers and ranges and their caches, pruning, scanning.
+//! Reads blocks: loads and caches footers and byte ranges, prunes rows, and scans the remaining rows.
 
 mod cache;
 mod columns;

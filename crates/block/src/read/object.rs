@@ -22,7 +22,7 @@ pub(crate) struct ObjectReader {
     store: Arc<dyn ObjectStore>,
     pub path: Path,
     pub cache: Option<RangeCache>,
-    /// Whether two reads must agree. This protects blocks without checksums.
+    /// Whether to read each range twice and compare the bytes. This protects blocks without checksums.
     pub reads_twice: bool,
     /// The checksums. Blocks of the first release have none.
     pub checksums: Option<Arc<Checksums>>,

@@ -65,7 +65,7 @@ impl std::ops::AddAssign for PruneStats {
     }
 }
 
-/// The rows of a block that may be wanted: see [`BlockReader::prune`].
+/// The rows of a block that may match a predicate, as found by [`BlockReader::prune`].
 pub struct PrunedRows {
     /// Pruning statistics.
     pub stats: PruneStats,
@@ -81,7 +81,7 @@ pub struct ScanPlan {
     pub(super) range: RangeInclusive<i64>,
     pub(super) ids: Option<IdTest>,
     pub(super) metric_names: Option<Arc<[String]>>,
-    /// Replaces the footer's Arrow types.
+    /// If set, the scan decodes columns with these Arrow types instead of the footer's.
     pub(super) metadata: Option<ArrowReaderMetadata>,
     pub(super) is_one_batch: bool,
 }
@@ -151,7 +151,7 @@ impl PlannedRowGroup {
 }
 
 impl BlockReader {
-    /// Plans a scan, pruning by time, services, filters and bounds.
+    /// Plans a scan. It prunes rows by time, service, Bloom filters, and each column's minimum and maximum.
     pub async fn plan(&self, request: &ScanRequest) -> Result<ScanPlan, BlockError> {
         let pruned = self.prune(&request.tenant, &request.predicate).await?;
         self.plan_pruned(request, pruned)
@@ -190,7 +190,8 @@ impl BlockReader {
         self.footer.block.tenants.iter().find(|t| t.tenant == tenant.as_str())
     }
 
-    /// Decides by time, services, filters and bounds which of a tenant's rows need not be read.
+    /// Finds the tenant's rows that may match a predicate. It prunes by time, service, Bloom filters, and each column's
+    /// minimum and maximum.
     pub async fn prune(&self, tenant: &TenantId, predicate: &Predicate) -> Result<PrunedRows, BlockError> {
         let footer = &self.footer;
         let layout = &footer.layout;
@@ -297,7 +298,8 @@ impl BlockReader {
         })
     }
 
-    /// Drops row groups and granules whose bounds fail a test. Returns the number of dropped row groups.
+    /// Drops row groups and granules whose minimum and maximum rule out one of the conditions. Returns the number of
+    /// dropped row groups.
     fn drop_granules(&self, row_groups: &mut Vec<PlannedRowGroup>, tests: &[Test]) -> usize {
         let before = row_groups.len();
         let metadata = self.footer.metadata();
@@ -441,7 +443,7 @@ impl std::fmt::Debug for ScanPlan {
 }
 
 impl ScanPlan {
-    /// Returns the schema of the batches: that of [`crate::schema`].
+    /// Returns the schema of the scan's batches, which equals [`crate::schema`] for the requested columns.
     pub fn schema(&self) -> arrow_schema::SchemaRef {
         Arc::clone(self.mapping.schema())
     }

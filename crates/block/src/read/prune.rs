@@ -23,7 +23,7 @@ pub(super) enum Test {
     Never,
 }
 
-/// Least or greatest value of a column.
+/// The minimum or maximum value of a column.
 #[derive(Clone, Debug)]
 enum Bound {
     Int(i64),
@@ -45,7 +45,7 @@ enum Bounds {
     },
 }
 
-/// Where the values of a logical column lie in this block.
+/// Where the values of a logical column are stored in this block.
 pub(super) enum Resolved {
     /// This physical column holds the values unchanged.
     Column(String),
@@ -157,7 +157,7 @@ impl Test {
 }
 
 impl Test {
-    /// Returns whether all values pass the test. There are no false positives.
+    /// Returns true only if the minimum and maximum prove that all values satisfy the condition.
     fn all_match(&self, bounds: &Bounds) -> bool {
         match (self, bounds) {
             (Test::Compare { op, value, .. }, Bounds::Between { min: min @ Bound::Int(_), max, .. }) => match op {

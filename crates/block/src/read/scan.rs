@@ -49,8 +49,8 @@ impl BlockReader {
         Self::open_with(store, &block, footers, true).await
     }
 
-    /// Opens a block and prunes its rows. A search for text rules out most blocks. So it loads a block's page index, which
-    /// is the largest part of the footer, only if rows remain.
+    /// Opens a block and prunes its rows. A search for text rules out most blocks. So it loads a block's page index,
+    /// which is the largest part of the footer, only if rows remain.
     pub async fn open_pruned(
         store: &Arc<dyn ObjectStore>,
         block: &v1::Block,
@@ -83,7 +83,7 @@ impl BlockReader {
         Ok(BlockReader { object, path, footer, deletes_through: block.deletes_through })
     }
 
-    /// Returns false for a block of the first release.
+    /// Returns whether the block has checksums. Blocks that the first release wrote have none.
     pub fn has_checksums(&self) -> bool {
         self.footer.checksums.is_some()
     }
@@ -93,7 +93,8 @@ impl BlockReader {
         &self.footer.block
     }
 
-    /// According to the catalog, deletes up to this id were applied to the block or do not affect it.
+    /// Returns the delete id up to which, according to the catalog, all deletes were applied to the block or do not
+    /// affect it.
     pub fn deletes_through(&self) -> u64 {
         self.deletes_through
     }

@@ -10,7 +10,8 @@ use super::{FooterCache, parse_path};
 use crate::BlockError;
 use crate::index::traces::{CHECKED_LINE, line_range, may_hold};
 
-/// Returns those of some trace ids that a block may hold. It takes one read, which is a few bytes for a single id.
+/// Returns the subset of the given trace ids that a block may hold. This takes one read, of only a few bytes for a
+/// single id.
 pub async fn possible_traces(
     store: &Arc<dyn ObjectStore>,
     block: &v1::Block,

@@ -17,13 +17,13 @@ const STEP: u64 = 4 << 20;
 /// The result of verifying an undamaged block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verified {
-    /// Every byte is as it was written.
+    /// Every byte matches its checksum.
     Whole,
-    /// The first release wrote the block, without checksums. Its rows can be decoded.
+    /// The block has no checksums, because the first release wrote it. All its rows were decoded without error.
     WithoutChecksums,
 }
 
-/// Reads a whole block from the store. Damage is a [`BlockError::Damaged`].
+/// Reads a whole block from the store and verifies it. Returns [`BlockError::Damaged`] if it is damaged.
 pub async fn verify(store: &Arc<dyn ObjectStore>, path: &str) -> Result<Verified, BlockError> {
     let path = parse_path(path)?;
     let size = store.head(&path).await.map_err(|error| BlockError::store(&path, error))?.size;

@@ -1,4 +1,4 @@
-//! The columns of the rows' own attributes.
+//! Builds the attribute columns of log records, spans and metric points. Resource attributes are built elsewhere.
 
 use bonghwa_model::attributes::ValueRef;
 use bonghwa_model::refs::{Arena, Ref};
@@ -70,7 +70,7 @@ impl Places {
     }
 }
 
-/// Fills the columns of the rows' own attributes.
+/// Fills the columns of record attributes, but not those of resource attributes.
 pub(super) fn attributes(builder: &Builder<'_>, built: &mut Built, rows: &[Row]) -> Result<(), BlockError> {
     let (input, places) = (builder.input, &builder.places);
     if places.columns.is_empty() && places.rest.is_none() {
@@ -95,7 +95,8 @@ pub(super) fn attributes(builder: &Builder<'_>, built: &mut Built, rows: &[Row])
             let (kind, bits) = (attributes.kinds[i], attributes.values[i]);
             match places.by_key[keys[attributes.keys[i] as usize] as usize] {
                 Place::Column(target) => match &mut targets[target as usize] {
-                    // A key should occur once per row. A duplicate must not shift the column.
+                    // A key should occur once per row. Ignore a duplicate, which would shift later values to the wrong
+                    // rows.
                     Target::Text(builder) if builder.len() <= at => {
                         builder.pad(at);
                         builder.push(arena.bytes(Ref(bits)));
@@ -150,7 +151,7 @@ pub(super) fn attributes(builder: &Builder<'_>, built: &mut Built, rows: &[Row])
 
 fn write_value(out: &mut Vec<u8>, kind: u8, bits: u64, arena: &Arena) {
     match ValueRef::new(kind, bits, arena) {
-        // An array or map with invalid UTF-8 reads as empty text.
+        // An array or map with invalid UTF-8 reads as empty text. That is not valid JSON, so write `null`.
         ValueRef::Json("") => out.extend_from_slice(b"null"),
         value => value.write_json(out),
     }

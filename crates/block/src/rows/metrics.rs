@@ -21,14 +21,16 @@ use crate::column::{LISTS, time_type};
 use crate::intern::TextBuilder;
 use crate::physical::{PhysicalColumn, finish_nulls};
 
-/// The points of some series, and the batches that hold their remaining fields, indexed by batch number.
+/// The points of some series, and their source batches by batch number. The batches hold the fields that were not
+/// copied into the points.
 pub(crate) struct Samples<'a> {
     pub batches: Vec<&'a MetricBatch>,
     pub series: SeriesSlice<'a>,
 }
 
 impl<'a> Samples<'a> {
-    /// Builds one of [`crate::column::LISTS`], with one list per series.
+    /// Builds a column that lists one field of the samples, such as their times, for each series. `name` must be in
+    /// [`crate::column::LISTS`].
     pub fn part(&self, name: &str) -> Result<PhysicalColumn, BlockError> {
         let always = |_: &[Point]| true;
         let distributions = |series: &[Point]| series.iter().any(Point::is_distribution);

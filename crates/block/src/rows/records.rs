@@ -1,4 +1,4 @@
-//! Columns gathered row by row from the plain columns of log and span batches.
+//! Builds physical columns by copying fields from log and span batches, in the block's row order.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
-//! Metric points by series: by metric name, service, series and time.
+//! Groups metric points into series, and sorts them by metric name, service, series and time.
 //!
-//! A flush sorts only the positions of points, and then builds one row group at a time. Building all at once takes 360
-//! bytes a sample when series are short. A row group holds at most 262,144 series.
+//! A flush sorts only the positions of points, and then builds one row group at a time. Building all row groups at once
+//! takes 360 bytes a sample when series are short. A row group holds at most 262,144 series.
 
 use std::hash::BuildHasher;
 use std::ops::Range;
@@ -16,22 +16,22 @@ use super::order::service_ranks;
 use super::{Input, Row, of_signal};
 use crate::BlockError;
 
-/// A row with this many samples ends at the next day boundary. So a one-day query on a block of weeks decodes little
-/// else, and series with few samples are not split.
+/// Once a series' row has this many samples, a new row starts at the next day boundary. So a one-day query decodes few
+/// extra samples from a block that covers weeks, and series with few samples are not split.
 const ROW_SAMPLES: usize = 1024;
 const DAY: i64 = 86_400_000_000_000;
 
 /// Identifies a series: its id, metric, resource and scope.
 type SeriesKey = ([u64; 2], u32, u32, u32);
 
-/// A point with copies of its most used fields. Each point of a series comes from a different batch, and visiting them
-/// all for every column would dominate the run time.
+/// A point with copies of its most used fields. Each point of a series comes from a different batch, and visiting all
+/// those batches for every column would dominate the run time.
 #[derive(Clone, Copy)]
 pub(crate) struct Point {
     pub time: i64,
     pub start_time: i64,
     pub value: u64,
-    /// For a thin sample, the row that holds its labels.
+    /// The point's row in its batch. For a sample of a thin batch, this is the row that holds its labels.
     pub row: Row,
     pub flags: u32,
     pub kind: PointKind,
@@ -71,8 +71,8 @@ impl Point {
     }
 }
 
-/// The locations of each series' points. Points are six times as large, so they are built for only some series at a
-/// time.
+/// The locations of each series' points in the batches. A `Point` is six times as large as a location, so points are
+/// built for only some series at a time.
 pub(crate) struct Ordered<'a> {
     input: &'a Input<'a>,
     batches: Vec<&'a MetricBatch>,
@@ -105,7 +105,7 @@ impl<'a> Ordered<'a> {
             input.batches.iter().map(|b| of_signal!(b, Metrics)).collect::<Result<_, BlockError>>()?;
         let mut seen = Seen::default();
         let mut series_of: Vec<u32> = Vec::new();
-        // `for_each` walks nested iterators as nested loops, which `next` does not.
+        // `for_each` is faster than a `for` loop here, because it runs nested iterators as plain nested loops.
         rows.clone().for_each(|row| series_of.push(seen.count(key(input, &batches, &row))));
         let Seen { keys, counts, .. } = seen;
         let order = order(input, &keys);
@@ -140,7 +140,8 @@ impl<'a> Ordered<'a> {
             let start = *self.starts.get(first)? as usize;
             let most = self.owners.len().min(first.saturating_add(series.max(1)));
             let fitting = self.starts[first..=most].partition_point(|end| *end as usize - start <= points);
-            // Take at least one series. The count includes the start of the first one.
+            // Take at least one series. `fitting` counts series boundaries, so it is one more than the number of series
+            // that fit.
             let end = (first + fitting.max(2) - 1).min(most);
             let part = (first < end).then(|| self.part(first..end));
             first = end;

@@ -16,8 +16,8 @@ use crate::intern::Interner;
 use crate::layout::Owner;
 use crate::physical::{DictValues, Keys, NULL, PhysicalColumn};
 
-/// The entries of a table that some rows refer to. A row group must not hold values
-/// of another tenant, not even in its dictionaries.
+/// The resources, scopes or metrics that a set of rows refers to. A row group must not hold values of another tenant,
+/// not even in its dictionaries.
 pub(super) struct Used {
     /// The ids of the table entries that the rows use.
     pub ids: Vec<u32>,
@@ -101,7 +101,7 @@ fn value_table<'a>(values: impl Iterator<Item = Option<&'a Value>>, value_type: 
     (keys, values)
 }
 
-/// Booleans have no dictionary in Parquet.
+/// Converts a boolean column to a plain array, because Parquet has no dictionary encoding for booleans.
 fn booleans(column: PhysicalColumn) -> PhysicalColumn {
     match column {
         PhysicalColumn::Dict { keys, values: DictValues::Int64(values) } => {

@@ -1,4 +1,5 @@
-//! Lets damage reach the decoders, as it does in blocks of the first release.
+//! Makes a damaged block pass its checksums. The damage then reaches the decoders, as it does in blocks of the first
+//! release, which have no checksums.
 
 /// Recomputes the checksums of a damaged copy of a block. The copy must have the same length.
 pub fn recompute(original: &[u8], damaged: &mut [u8]) {

@@ -56,7 +56,7 @@ impl Compiler<'_> {
         }
     }
 
-    /// Returns whether to use the times of samples instead of the times of steps.
+    /// Returns whether `timestamp(arg)` gives the times of samples instead of the times of steps.
     fn times(&self, arg: &Expr) -> bool {
         matches!(arg.unwrapped().kind, Kind::Selector(_))
     }
@@ -172,8 +172,8 @@ impl Reference {
 }
 
 impl Compiler<'_> {
-    /// Returns the time at which info series are read. It is the time of the other selectors if they all agree,
-    /// otherwise the time of the step.
+    /// Returns the `@` time and offset at which `info()` reads info series. These are the modifiers of the selectors in
+    /// `expr` if they all agree. Otherwise info series are read at the time of each step.
     fn reference(&self, expr: &Expr) -> Result<(Option<i64>, i64), Error> {
         let (mut found, mut free) = (vec![], false);
         self.references(expr, &mut vec![], &mut found, &mut free)?;
@@ -182,7 +182,8 @@ impl Compiler<'_> {
         Ok(if uniform { (first.at, first.offset) } else { (None, 0) })
     }
 
-    /// Collects the evaluation times of an expression's selectors. Sets `free` if a vector comes from no series.
+    /// Collects the evaluation times of an expression's selectors. Sets `free` if a vector subexpression, such as
+    /// `vector(1)`, has no selector.
     fn references(
         &self,
         expr: &Expr,

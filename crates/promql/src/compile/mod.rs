@@ -60,7 +60,7 @@ impl Compiler<'_> {
         Ok(Shift { at, offset })
     }
 
-    /// Compiles an expression of any type. A range vector can only be the whole query.
+    /// Compiles an expression of any type. A range vector is allowed here only if it is the whole query.
     fn any(&mut self, expr: &Expr, grid: Grid) -> Result<Node, Error> {
         match expr.value_type() {
             Type::String => match &expr.unwrapped().kind {
@@ -82,7 +82,7 @@ impl Compiler<'_> {
         Ok(Node::Matrix { window, source, widening })
     }
 
-    /// Compiles a vector. An expression that is equal at all steps is evaluated once.
+    /// Compiles an instant vector expression. If its value is the same at all steps, it is evaluated only once.
     fn vector(&mut self, expr: &Expr, grid: Grid) -> Result<Node, Error> {
         if grid.len > 1 && has_selector(expr) && is_invariant(expr) {
             return Ok(Node::Repeat(Box::new(self.changing(expr, grid.first())?)));
@@ -190,7 +190,8 @@ impl Compiler<'_> {
             let node = self.vector(vector, grid)?;
             let kind = MapKind::Operator { op, scalar_left, return_bool };
             if op == BinaryOp::Default {
-                // With no series at all, the scalar is the answer. A single fold cannot detect that case.
+                // If the vector has no series, `default` returns the scalar. A fold sees only some of the series, so it
+                // cannot detect that case.
                 return Ok(Node::Map { kind, params, keep_name: keep, span: expr.span, node: Box::new(node) });
             }
             return self.plan.map(kind, params, keep, expr.span, node, grid);
@@ -200,7 +201,7 @@ impl Compiler<'_> {
         Ok(Node::Binary { operation, left: Box::new(left), right: Box::new(right) })
     }
 
-    /// Returns the samples of a range and the windows over them.
+    /// Compiles a range selector or subquery. Returns the source of its samples, and the time window of each step.
     fn range_source(&mut self, expr: &Expr, grid: Grid) -> Result<(RangeSource, Window), Error> {
         match &expr.kind {
             Kind::Paren(inner) => self.range_source(inner, grid),
@@ -271,7 +272,8 @@ fn is_invariant(expr: &Expr) -> bool {
     }
 }
 
-/// Counts the expressions. Returns `None` with a subquery or `@`, where the count does not predict the cost.
+/// Counts the nodes of a syntax tree, as an estimate of its cost. Returns `None` if the tree has a subquery or `@`,
+/// because the count then does not predict the cost.
 fn size(expr: &Expr) -> Option<u64> {
     let (mut parts, mut known) = (0, true);
     expr.walk(&mut |expr| {
@@ -285,7 +287,8 @@ fn size(expr: &Expr) -> Option<u64> {
     known.then_some(parts)
 }
 
-/// Returns the sum of all subquery steps. Alignment can shift each subquery by up to one step.
+/// Returns how far step alignment can shift the time range that the query reads. Each subquery can shift it by up to
+/// one of its own steps, so this is the sum of all subquery steps.
 fn slack(query: &Query, params: &Params) -> i64 {
     let mut slack: i64 = 0;
     query.expr().walk(&mut |expr| {
@@ -298,7 +301,7 @@ fn slack(query: &Query, params: &Params) -> i64 {
     slack
 }
 
-/// Returns whether the query defines the order of its instant answer.
+/// Returns whether the query itself orders the series of an instant result, as `sort` does.
 fn is_ordered(expr: &Expr) -> bool {
     match &expr.unwrapped().kind {
         Kind::Call { function, .. } => {

@@ -52,7 +52,7 @@ pub enum Kind {
         function: Function,
         /// The arguments of the call.
         args: Vec<Expr>,
-        /// `keep_metric_names` of MetricsQL: the result keeps its name.
+        /// Whether the result keeps its metric name (`keep_metric_names` in MetricsQL).
         keep_names: bool,
     },
     /// An aggregation, such as `sum by (job) (x)`.
@@ -74,7 +74,7 @@ pub enum Kind {
         left: Box<Expr>,
         /// Right operand.
         right: Box<Expr>,
-        /// `bool`: a comparison gives 0 or 1 instead of filtering.
+        /// Whether the `bool` modifier is set, which makes a comparison return 0 or 1 instead of filtering.
         return_bool: bool,
         /// How the series of two vectors are matched.
         matching: Matching,
@@ -125,7 +125,8 @@ pub enum At {
     End,
 }
 
-/// A duration of a modifier; arithmetic is evaluated once step and range are known.
+/// The duration of a range, subquery step or offset. Arithmetic in it is evaluated once the query's step and time range
+/// are known.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Duration {
     /// A literal duration, in seconds.

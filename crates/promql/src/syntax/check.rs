@@ -5,7 +5,7 @@ use bonghwa_timeseries::{Function, METRIC_NAME, ParseError};
 use super::Span;
 use super::ast::{AggregateOp, BinaryOp, Card, Expr, Kind, Type};
 
-/// Checks the types of a tree. Set operators become many-to-many.
+/// Checks the types in a syntax tree. Also sets the vector matching of set operators to many-to-many.
 pub(super) fn check(text: &str, expr: &mut Expr) -> Result<(), ParseError> {
     Checker { text }.check(expr)
 }

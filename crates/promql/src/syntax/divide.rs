@@ -1,4 +1,4 @@
-//! Whether the steps of a range query can be evaluated separately.
+//! Decides whether the steps of a range query can be evaluated separately.
 
 use bonghwa_timeseries::{Function, METRIC_NAME, is_metadata};
 
@@ -7,9 +7,10 @@ use super::{Query, Type};
 
 impl Query {
     /// Returns whether each step's result is independent of the other steps. False if the query uses its own start, end
-    /// or length, sorts, or decides over all steps at once.
+    /// or length, sorts, or has an operation that looks at all steps at once.
     ///
-    /// An error at one step still fails the query, through the part that contains that step.
+    /// If the query is split by steps, an error at one step still fails the whole query, because the part with that
+    /// step fails.
     pub fn is_divisible(&self) -> bool {
         let mut divisible = true;
         self.expr().walk(&mut |expr| divisible &= is_local(expr));
@@ -52,12 +53,12 @@ fn is_local(expr: &Expr) -> bool {
     }
 }
 
-/// Returns whether the modifiers leave the evaluation time relative to the step.
+/// Returns whether the modifiers have no `@`, and no offset that depends on the length of the query's time range.
 fn is_fixed(modifiers: &Modifiers) -> bool {
     modifiers.at.is_none() && modifiers.offset.as_ref().is_none_or(is_constant_length)
 }
 
-/// Returns whether a duration does not depend on the length of the query.
+/// Returns whether a duration is independent of the length of the query's time range, `range()`.
 fn is_constant_length(duration: &Duration) -> bool {
     match duration {
         Duration::Literal(_) | Duration::Step => true,
@@ -77,13 +78,14 @@ fn is_constant(expr: &Expr) -> bool {
     }
 }
 
-/// Returns whether the grouping keeps the metric name. A group drops it if any of its series does, at any step.
+/// Returns whether a `by` clause lists the metric's name, type or unit. A group drops these labels if any of its series
+/// drops them at any step, so the steps can depend on each other.
 fn names_metrics(grouping: &Grouping) -> bool {
     !grouping.without && grouping.labels.iter().any(|label| is_metadata(label))
 }
 
-/// Whether an expression's series keep or drop their metric names in the end. If series with equal labels occur at
-/// different steps, the first decides for both.
+/// Whether an expression's series keep or drop their metric names in the final answer. If two series with equal labels
+/// occur at different steps, both keep or drop the name as the first one does.
 #[derive(Clone, Copy, Default)]
 struct Names {
     /// Some series keep their name.

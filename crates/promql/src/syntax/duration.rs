@@ -147,7 +147,8 @@ impl Duration {
         if seconds.abs() > MAX_SECONDS {
             return Err("duration is out of range".into());
         }
-        // Literals are whole milliseconds up to float error; results of arithmetic are cut off, as Prometheus does.
+        // A literal is a whole number of milliseconds apart from float error, so it is rounded. A result of arithmetic
+        // is truncated, as in Prometheus.
         let ms = seconds * 1000.0;
         Ok(if matches!(self, Self::Literal(_)) { ms.round() } else { ms.trunc() } as i64)
     }

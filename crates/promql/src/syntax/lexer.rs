@@ -53,7 +53,7 @@ impl Token<'_> {
     }
 }
 
-/// Symbols of two characters come first.
+/// The operators and punctuation. Two-character symbols come first, so that the longest symbol matches.
 const SYMBOLS: [&str; 25] = [
     "==", "!=", "=~", "!~", ">=", "<=", ">/", "</", "+", "-", "*", "/", "%", "^", "=", ">", "<", "(", ")", "{", "}",
     "[", "]", ",", "@",

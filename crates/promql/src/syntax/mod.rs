@@ -1,4 +1,4 @@
-//! The language: text to tree and back.
+//! Parses PromQL text into a syntax tree, and prints the tree as text.
 //!
 //! `lexer` produces tokens. `parser` builds the `ast`, with `selector`, `duration` and `literal`. `check` checks types.
 //! `print` writes a query on one line, `pretty` on several, and `json` as Prometheus' `/api/v1/parse_query` does.

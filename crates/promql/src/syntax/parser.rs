@@ -84,7 +84,7 @@ impl<'a> Parser<'a> {
         self.tokens[self.at.saturating_sub(1)].span
     }
 
-    /// Returns the text of the token before the last one.
+    /// Returns the text of the second to last consumed token.
     pub(super) fn second_last_text(&self) -> &'a str {
         self.tokens[self.at.saturating_sub(2)].text
     }
@@ -277,7 +277,7 @@ impl<'a> Parser<'a> {
             (TokenKind::Word, _) => self.word()?,
             _ => return Err(self.unexpected("", "")),
         };
-        // Subqueries of subqueries make the tree deeper, each by one.
+        // Each subquery in a chain such as `x[5m:][1h:]` makes the syntax tree one level deeper.
         let depth = self.depth;
         while self.modifier(&mut expr)? {}
         self.depth = depth;

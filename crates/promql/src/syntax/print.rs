@@ -7,7 +7,7 @@ use bonghwa_timeseries::{METRIC_NAME, MatchOp, quote, quoted_label};
 use super::ast::{AggregateOp, At, BinaryOp, Card, Duration, Expr, Grouping, Kind, Matching, Modifiers, Selector};
 use super::literal::format_duration;
 
-/// Returns whether a name may stand before the braces.
+/// Returns whether a metric name can be written unquoted, before the braces of a selector.
 fn is_plain_metric(name: &str) -> bool {
     let plain = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == ':';
     !name.is_empty() && name.chars().all(plain) && !name.starts_with(|c: char| c.is_ascii_digit())
@@ -60,7 +60,7 @@ impl Display for Modifiers {
             None => {}
         }
         match &self.offset {
-            // Arithmetic needs parentheses here.
+            // Arithmetic in an `offset` needs parentheses.
             Some(offset @ Duration::Arithmetic(..)) => write!(f, " offset ({offset})"),
             Some(offset) => write!(f, " offset {offset}"),
             None => Ok(()),
@@ -206,7 +206,8 @@ impl Display for Expr {
 }
 
 impl Expr {
-    /// Returns whether it is an operation with `keep_metric_names`, which is written after its parentheses.
+    /// Returns whether the expression is a binary operation with `keep_metric_names`. That keyword is printed after the
+    /// parentheses around the operation.
     pub(super) fn keeps_names(&self) -> bool {
         matches!(self.kind, Kind::Binary { keep_names: true, .. })
     }

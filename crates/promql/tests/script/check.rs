@@ -66,7 +66,8 @@ pub fn fold(evaluation: &Evaluation, store: &Store, thread: usize, threads: usiz
     Ok(folds)
 }
 
-/// Like [`evaluate`], but each share has its own evaluation. All send their folds to the last one.
+/// Like [`evaluate`], but splits the series among `shares` evaluations, as if on separate nodes. Each evaluation sends
+/// its folds to the last evaluation.
 pub fn evaluate_sent(store: &Store, text: &str, params: Params, shares: usize) -> Result<Answer, DecodeError> {
     let query = Query::parse(text).map_err(Error::from)?;
     let evaluation = || Evaluation::new(&query, params.clone());
@@ -138,7 +139,7 @@ fn as_range(store: &Store, case: &Case, value: &Value) -> Result<(), String> {
     let params = Params::range(case.start - 60_000, case.start + 60_000, 60_000);
     let answer = match evaluate(store, query, params, 3) {
         Ok(answer) => answer,
-        // Other steps may fail where this one does not.
+        // The range query may fail at another step, even though the instant query succeeds.
         Err(_) => return Ok(()),
     };
     let Value::Matrix(series) = answer.value else { return Err("a range query gave no matrix".into()) };
@@ -291,8 +292,8 @@ fn same_histogram(a: &Histogram, b: &Histogram, hinted: bool) -> bool {
         && same_buckets
 }
 
-/// Evaluates a query whole and in parts that begin at these steps; says where they differ. Floats are compared by
-/// their bits.
+/// Evaluates a query once unsplit, and once split at the steps in `cuts`. Reports any difference between the two
+/// results. Floats are compared by their bits.
 pub fn in_parts(store: &Store, text: &str, params: Params, cuts: &[i64]) -> Result<(), String> {
     let whole = evaluate(store, text, params.clone(), 1);
     let (start, step) = (params.start_ms, params.step_ms);
@@ -304,7 +305,7 @@ pub fn in_parts(store: &Store, text: &str, params: Params, cuts: &[i64]) -> Resu
     for (at, from) in starts.iter().enumerate() {
         let to = starts.get(at + 1).map_or(last, |next| next - step);
         match evaluate(store, text, Params { start_ms: *from, end_ms: to, ..params.clone() }, 1) {
-            // Some parts go through the form that the results cache stores.
+            // Convert every second part to the form that the results cache stores, and back.
             Ok(answer) if at % 2 == 0 => match Part::cut(&answer, step, *from, to) {
                 Some(part) => parts.push_part(&part, *from, to),
                 None => parts.push(answer),
@@ -330,7 +331,7 @@ pub fn in_parts(store: &Store, text: &str, params: Params, cuts: &[i64]) -> Resu
     if !gaps && parts.annotations != whole.annotations {
         return Err(format!("in parts {:?}, not {:?}", parts.annotations, whole.annotations));
     }
-    // Cutting the whole answer and joining the parts must restore it.
+    // Splitting the answer by steps and joining the parts must give the same answer.
     let middle = start + (last - start) / step / 2 * step;
     let cut = |from, to| Part::cut(&whole, step, from, to);
     if let (Some(first), Some(second)) = (cut(start, middle), cut(middle, last)) {

@@ -23,10 +23,10 @@ pub struct Expected {
     pub series: Vec<(Labels, Vec<notation::Item>)>,
     pub scalar: Option<f64>,
     pub string: Option<String>,
-    /// Start, end and step of the samples that an instant query gives.
+    /// The start, end and step of the expected samples, for an instant query that returns a range vector.
     pub range: Option<(i64, i64, i64)>,
     pub ordered: bool,
-    /// `fail`, `warn`, `info`, `no_warn`, `no_info`, each with its expected message.
+    /// The expected errors and annotations (`fail`, `warn`, `info`, `no_warn`, `no_info`), each with its message.
     pub says: Vec<(String, Text)>,
 }
 
@@ -117,7 +117,8 @@ fn load(step: &str, block: &[(usize, &str)]) -> Result<Vec<(Labels, Samples)>, S
     Ok(loaded)
 }
 
-/// `series@st -30s-1mx2` gives the start of each sample, relative to it. They are kept as a series of milliseconds.
+/// Parses a line such as `series@st -30s-1mx2`, which gives each sample's start time relative to the sample's own time.
+/// These offsets are stored as a separate series, in milliseconds.
 fn starts((series, offsets): (&str, &str)) -> Result<(Labels, Vec<notation::Item>), String> {
     let millis = |found: &regex::Captures| parse_duration(&found[0]).unwrap().to_string();
     let offsets = regex::Regex::new(r"(\d+(ms|s|m|h))+").unwrap().replace_all(offsets, millis);
@@ -233,7 +234,7 @@ impl Store {
     }
 }
 
-/// Marks histograms as not reset, as a storage does after comparing each with the previous one.
+/// Sets the hint `NotReset` on each histogram that shows no counter reset since the previous one, as storage does.
 fn hint(series: &mut Samples) {
     let mut before: Option<Shared> = None;
     for point in series.values_mut() {

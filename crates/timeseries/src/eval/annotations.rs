@@ -1,4 +1,4 @@
-//! The warnings and infos of an answer. Each appears once, with its position in the query.
+//! The annotations (warnings and info messages) of an answer. Each appears once, with its position in the query.
 
 use std::collections::HashMap;
 
@@ -6,7 +6,7 @@ use super::bytes::{Input, Output, Unreadable};
 use crate::number::{format, format_g};
 use crate::{Span, quote};
 
-/// Warnings and infos of an answer, as Prometheus words them.
+/// The warnings and info messages of an answer, in the same wording as in Prometheus.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Annotations {
     /// The warnings, in the form `PromQL warning: ... (1:8)`.
@@ -164,7 +164,7 @@ impl Note {
 const MONOTONICITY: &str = "input to histogram_quantile needed to be fixed for monotonicity (see \
      https://prometheus.io/docs/prometheus/latest/querying/functions/#histogram_quantile)";
 
-/// Records where classic bucket counts were raised to make them monotonic.
+/// Records where the bucket counts of a classic histogram were increased to make them monotonic.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Raised {
     pub from_ms: i64,
@@ -175,13 +175,14 @@ pub(crate) struct Raised {
     pub samples: u64,
 }
 
-/// The maximum number of distinct notes. Each metric may add its own, and nobody reads that many.
+/// The maximum number of distinct annotations in one query. Each metric name can cause a separate annotation, and
+/// nobody reads more than this many.
 const MOST_NOTES: usize = 10_000;
 
 /// Collects annotations during evaluation.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Notes {
-    /// Keyed by kind and query position, then by detail.
+    /// The annotations, keyed by kind and position in the query, and then by detail (usually a metric name).
     entries: HashMap<(Note, Span), HashMap<String, Option<Raised>>>,
     count: usize,
 }
@@ -191,12 +192,12 @@ impl Notes {
         self.insert(note, span, detail, None);
     }
 
-    /// Adds a note whose detail is a number.
+    /// Adds an annotation whose message contains a number.
     pub(crate) fn add_number(&mut self, note: Note, span: Span, value: f64) {
         self.insert(note, span, &format_g(value), None);
     }
 
-    /// Notes that bucket counts had to be raised.
+    /// Adds the annotation that a classic histogram's bucket counts had to be made monotonic.
     pub(crate) fn add_raised(&mut self, span: Span, name: &str, raised: Raised) {
         self.insert(Note::Monotonicity, span, name, Some(raised));
     }
@@ -223,7 +224,7 @@ impl Notes {
         }
     }
 
-    /// Returns each note with its position, detail and raised counts.
+    /// Returns each annotation's kind, position in the query and detail, and any corrections to bucket counts.
     pub(super) fn into_entries(self) -> impl Iterator<Item = (Note, Span, String, Option<Raised>)> {
         let of_place = |((note, span), said): ((Note, Span), HashMap<String, Option<Raised>>)| {
             said.into_iter().map(move |(detail, raised)| (note, span, detail, raised))

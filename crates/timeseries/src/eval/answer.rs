@@ -71,7 +71,7 @@ pub struct Stats {
 pub struct Answer {
     /// The result of the query.
     pub value: Value,
-    /// Warnings and infos.
+    /// The query's warnings and info messages.
     pub annotations: Annotations,
     /// The cost of the query.
     pub stats: Stats,
@@ -130,7 +130,7 @@ pub(crate) fn range(data: Data, kind: Type, grid: &Grid) -> Result<Value, Error>
     Ok(Value::Matrix(series))
 }
 
-/// Returns the answer of a range selector alone.
+/// Returns the answer of a query that is only a range selector, such as `x[5m]`.
 pub(crate) fn samples(series: Vec<RawSeries>) -> Value {
     let mut series: Vec<SeriesPoints> = series
         .into_iter()

@@ -21,7 +21,7 @@ pub struct Operation {
     pub span: Span,
 }
 
-/// Rows of both sides that match each other.
+/// The series of the left and right operands that have the same matching labels.
 #[derive(Default)]
 struct Match {
     left: Vec<usize>,
@@ -178,7 +178,7 @@ impl Operation {
         for step in 0..len {
             let mut present = of_one.iter().filter(|i| one[**i].is_present(step));
             let (Some(first), Some(second)) = (present.next(), present.next()) else { continue };
-            // If the other side is completely empty, nothing is compared.
+            // Duplicates are not an error if the "many" side has no value at this step and there is no fill value.
             let fills = self.matching.fill_left.is_some() || self.matching.fill_right.is_some();
             if !fills && !many.iter().any(|row| row.is_present(step)) {
                 continue;

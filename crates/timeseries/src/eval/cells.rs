@@ -45,7 +45,7 @@ impl Spread {
     }
 }
 
-/// The float state of all cells.
+/// The running aggregates of float values, one for each group and step.
 #[derive(Debug)]
 pub(super) enum Cells {
     Sum(Vec<Sum>),
@@ -92,7 +92,7 @@ impl Cells {
         }
     }
 
-    /// Counts a series, if the aggregation only counts.
+    /// Adds one to a cell if the aggregation only counts series. Returns false for other aggregations.
     pub(super) fn count(&mut self, cell: usize) -> bool {
         let Self::Count(counts) = self else { return false };
         counts[cell] += 1.0;
@@ -104,7 +104,7 @@ impl Cells {
         matches!(self, Self::Sum(_) | Self::Mean(_))
     }
 
-    /// Adds a cell of another fold.
+    /// Merges the cell `from` of another fold into the cell `to`.
     pub(super) fn merge(&mut self, to: usize, other: &Self, from: usize) {
         match (self, other) {
             (Self::Sum(a), Self::Sum(b)) => {
@@ -134,7 +134,7 @@ impl Cells {
         }
     }
 
-    /// Returns the tag of this kind of cells, and the size of one cell in bytes.
+    /// Returns the tag that identifies the type of the cells when they are encoded, and the size of one cell in bytes.
     pub(super) fn kind(&self) -> (u8, usize) {
         match self {
             Self::Sum(_) => (0, size_of::<Sum>()),
@@ -171,7 +171,7 @@ impl Cells {
     }
 }
 
-/// Hands each float to its cell.
+/// Updates the cell of each step with the series' float at that step.
 #[inline]
 fn each<'a, C: 'a>(
     floats: impl Iterator<Item = (&'a f64, &'a mut u8)>,
@@ -206,7 +206,7 @@ fn greatest(cell: &mut f64, value: f64) {
 pub(super) struct HistogramCell {
     total: Total,
     count: f64,
-    /// Whether `total` holds the mean already.
+    /// Whether `total` holds a running mean instead of a sum.
     incremental: bool,
     reset: bool,
     not_reset: bool,
@@ -230,7 +230,7 @@ impl HistogramCell {
         2 * self.total.weight() as usize
     }
 
-    /// Returns whether some of its histograms say that their counter was reset, and others that it was not.
+    /// Returns whether the cell's histograms have conflicting counter reset hints.
     pub(super) fn is_collision(&self) -> bool {
         self.reset && self.not_reset
     }
@@ -271,7 +271,7 @@ impl HistogramCell {
                 return Ok(());
             }
         }
-        // The sum would overflow, so scale both terms to their share of the mean.
+        // The sum would overflow, so keep a running mean: weight both terms by their share of the count.
         self.total.scale(if self.incremental { self.count / count } else { 1.0 / count });
         theirs.scale(if other_incremental { other_count / count } else { 1.0 / count });
         (self.incremental, self.count) = (true, count);

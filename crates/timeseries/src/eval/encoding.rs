@@ -5,10 +5,10 @@
 //!
 //! ```text
 //! chunk     0 texts* series*                      or 1 end
-//! series    labels + 1, (name, value)* | 0        0: the series before goes on
+//! series    labels + 1, (name, value)* | 0        0: continues the previous series
 //!           runs (gap, length, float*)*
 //!           histograms (gap, histogram)*
-//! end       samples series peak, warnings, infos, infos that count steps, (gap, samples of a step)*
+//! end       samples series peak, warnings, infos, infos with step counts, (gap, samples of a step)*
 //! ```
 //!
 //! Numbers are varints. Floats are 8 bytes, little endian. Every list starts with its count.
@@ -40,7 +40,7 @@ pub struct Encoder {
 struct Open {
     series: SeriesPoints,
     begun: bool,
-    /// How many floats and histograms are written.
+    /// The numbers of floats and histograms that are already written.
     written: (usize, usize),
     /// The earliest possible step of the next float and of the next histogram.
     next: (u64, u64),
@@ -90,7 +90,7 @@ impl Iterator for Encoder {
         let (annotations, stats) = self.end.take()?;
         let mut end = end(&annotations, &stats);
         let mut next = 0;
-        // Omit the list if steps are not counted, because older readers do not expect it.
+        // Omit the per-step sample counts if there are none, because older releases do not expect that list.
         if !stats.steps.is_empty() {
             end.number(stats.steps.len() as u64);
         }
@@ -105,7 +105,7 @@ impl Iterator for Encoder {
 }
 
 impl Open {
-    /// Writes as much as fits into a chunk. Returns whether something is left.
+    /// Writes as many points of the series as fit into the chunk. Returns whether any points remain.
     fn write(&mut self, body: &mut Output, number: impl Fn(i64) -> u64) -> bool {
         let room = (CHUNK_BYTES.saturating_sub(body.len()) / 8).max(1);
         let floats = &self.series.floats[self.written.0..];
@@ -169,7 +169,7 @@ pub struct Decoder {
     steps: u64,
     reader: Reader,
     series: Vec<SeriesPoints>,
-    /// See [`Open`].
+    /// The earliest possible step of the current series' next float and next histogram.
     next: (u64, u64),
     end: Option<(Annotations, Stats)>,
 }

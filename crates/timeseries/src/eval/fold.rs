@@ -58,7 +58,7 @@ impl Usage {
         if total > limit { Err(Error::Limit { what, reached: total, limit }) } else { Ok(()) }
     }
 
-    /// Counts values that are kept: series (or groups) times steps.
+    /// Counts points in memory against the query's limit. Each series or group takes one point per step.
     pub(crate) fn keep(&self, points: usize) -> Result<(), Error> {
         let kept = self.count(&self.points, points as u64, self.limits.points, "points");
         self.peak.fetch_max(self.points.load(Relaxed), Relaxed);
@@ -66,7 +66,7 @@ impl Usage {
         kept.and(shared)
     }
 
-    /// Counts samples and series that were pushed.
+    /// Counts samples and series that were read against the query's limits.
     pub(crate) fn push(&self, samples: u64, series: u64) -> Result<(), Error> {
         self.count(&self.series, series, self.limits.series, "series")?;
         self.count(&self.samples, samples, self.limits.samples, "samples")
@@ -115,7 +115,7 @@ pub struct Fold {
     pub(crate) groups: Option<Groups>,
     pub(crate) raw: Vec<RawSeries>,
     pub(crate) notes: Notes,
-    /// Sample counts per step, if requested. Raw series are counted later.
+    /// The number of samples that each step uses, if requested. Series kept as raw samples are counted later.
     pub(crate) loaded: Option<Loaded>,
     scratch: Scratch,
     /// A reusable row for series that are added to a group.
@@ -126,7 +126,7 @@ impl Fold {
     pub(crate) fn new(plan: Arc<Plan>, usage: Arc<Usage>, leaf: usize) -> Self {
         let of = &plan.leaves[leaf];
         let groups = of.group.clone().map(|group| Groups::new(group, of.window.grid.len));
-        // All steps of a subquery share one counter.
+        // All steps of a subquery share one sample counter.
         let steps = if of.window.grid == plan.grid { plan.grid.len } else { 1 };
         let loaded = usage.count_steps.then(|| Loaded::new(steps));
         let (rows, raw, notes, scratch) = (vec![], vec![], Notes::default(), Scratch::default());
@@ -138,8 +138,8 @@ impl Fold {
         self.leaf
     }
 
-    /// Adds a series. Push each series once and complete, in any order. Samples outside the selection's window are
-    /// harmless.
+    /// Adds a series. Push each series exactly once, with all its samples. Series may come in any order. Samples
+    /// outside the selection's window are harmless.
     pub fn push(&mut self, series: &Series) -> Result<(), Error> {
         self.usage.check()?;
         let weight: u64 = series.histograms.iter().map(|h| h.weight()).sum();
@@ -254,7 +254,7 @@ impl Fold {
         Ok(())
     }
 
-    /// Returns the number of points that this counts against the query's limit.
+    /// Returns the number of points that this fold counts against the query's limit.
     pub(super) fn points(&self) -> usize {
         let raw = |one: &RawSeries| {
             one.values.len() + one.histograms.iter().map(|histogram| histogram.weight() as usize).sum::<usize>()
@@ -301,7 +301,7 @@ fn raw(series: &Series) -> RawSeries {
     }
 }
 
-/// Sets each step to the last sample within the lookback, or its time.
+/// Sets the row's value at each step to the value or the time of the last sample within the lookback.
 fn latest(leaf: &Leaf, series: &Series, row: &mut Row) {
     let (times, values) = (series.timestamps, series.values);
     let time = matches!(leaf.read, Read::Time | Read::InfoTime);
@@ -345,7 +345,7 @@ fn latest(leaf: &Leaf, series: &Series, row: &mut Row) {
     }
 }
 
-/// Sets each step to the value interpolated between the surrounding samples.
+/// Sets the row's value at each step by interpolating between the samples before and after the step.
 fn smoothed(leaf: &Leaf, samples: &Samples, name: &str, row: &mut Row, notes: &mut Notes) {
     let span = leaf.selection.span;
     let mut found = vec![];

@@ -5,15 +5,15 @@
 //!
 //! ```text
 //! chunk     0 texts* item*                        or 1 end
-//! item      0 leaf, shape, steps                  a fold begins: each leaf has one, in order
-//!           1 labels, loses its name, run*, 0     a series, or a group of some, by step
-//!             0, step, run*, 0                    it goes on from a step
-//!           2 labels, samples                     samples that wait for numbers to be known
-//!             0, samples                          more of that series
-//!           3 note, place, detail, what was raised
-//!           4 samples of a step*                  in the order of steps
+//! item      0 leaf, shape, steps                  starts a fold: one per leaf of the plan, in order
+//!           1 labels, drop-name flag, run*, 0     the values of a series or group at each step
+//!             0, step, run*, 0                    continues that series or group from a step
+//!           2 labels, samples                     raw samples, kept until scalar arguments are known
+//!             0, samples                          continues that series
+//!           3 kind, span, detail, corrections     an annotation, with any corrections to bucket counts
+//!           4 samples of a step*                  the sample count of each step, in order
 //! run       flags, gap, length, cell*
-//! samples   (time since the last, float)*, (time since the last, histogram)*
+//! samples   (time delta, float)*, (time delta, histogram)*
 //! end       leaves, samples series peak
 //! ```
 
@@ -45,7 +45,7 @@ const LOADED: u8 = 4;
 const MANY: usize = 4096;
 /// The overhead of a fold, in bytes.
 const FOLD_BYTES: u64 = 1024;
-/// The overhead of a note, in bytes.
+/// The memory overhead of an annotation, in bytes.
 const NOTE_BYTES: u64 = 128;
 
 /// Returns a tag for the kind of a leaf's per-step data, and the bytes per step. Both nodes must agree on the tag.
@@ -61,7 +61,7 @@ fn shape(leaf: &Leaf) -> (u8, usize) {
 }
 
 impl Evaluation {
-    /// Encodes folds and their usage, for the node that evaluates the other series of the query.
+    /// Encodes folds and their resource usage, for the node that merges them and finishes the query.
     pub fn encode(self, folds: Vec<Fold>) -> Result<FoldEncoder, Error> {
         let folds: Vec<Fold> = merged(&self.plan, folds)?.into_iter().flatten().collect();
         let usage = &self.usage;
@@ -292,7 +292,7 @@ pub struct FoldDecoder {
     usage: Arc<Usage>,
     reader: Reader,
     folds: Vec<Fold>,
-    /// The series of the current fold that may continue, and its next step.
+    /// The index and next step of the last decoded series, which the next item may continue.
     next: Option<(usize, usize)>,
     /// The number of steps in the current fold whose sample counts were read.
     loaded: usize,
@@ -330,7 +330,7 @@ impl FoldDecoder {
         }
     }
 
-    /// Returns the folds after the end chunk, and adds their usage to the evaluation.
+    /// Returns the decoded folds, and adds their resource usage to the evaluation. Call it after the end chunk.
     pub fn finish(self) -> Result<Vec<Fold>, DecodeError> {
         let [samples, series, peak] = self.used.ok_or(DecodeError::Broken("their end is missing"))?;
         self.usage.push(samples, series)?;
@@ -476,7 +476,7 @@ fn read_samples(fold: &mut Fold, reader: &mut Reader, input: &mut Input<'_>) -> 
     Ok(())
 }
 
-/// Reads the time of the sample that comes after these.
+/// Reads the time of the next sample, which is encoded relative to the last entry of `times`.
 fn next_time(times: &[i64], input: &mut Input<'_>) -> Result<i64, DecodeError> {
     let gap = input.signed()?;
     let time = times.last().map_or(Some(gap), |last| last.checked_add(gap).filter(|time| time > last));

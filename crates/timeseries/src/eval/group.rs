@@ -86,7 +86,7 @@ pub(crate) struct Groups {
     /// Flags for the kinds of values that a cell has received.
     flags: Vec<u8>,
     histograms: HashMap<usize, HistogramCell>,
-    /// The total weight of the histogram cells, measured when each was created.
+    /// The total size of the histogram cells in points. Each cell is measured when it is created.
     weight: usize,
     key: Vec<u8>,
 }
@@ -99,7 +99,7 @@ impl Groups {
         Self { aggregation, len, places, labels, drop_name, cells, flags, histograms, weight: 0, key }
     }
 
-    /// Returns the number of points that this counts against the query's limit.
+    /// Returns the number of points that these groups count against the query's limit.
     pub(crate) fn points(&self) -> usize {
         self.labels.len() * self.len + self.weight
     }
@@ -233,7 +233,7 @@ impl Groups {
         rows
     }
 
-    /// Returns the labels of a group, and whether its series lose their names.
+    /// Returns the labels of a group, and whether its series drop their metric names.
     pub(super) fn group(&self, group: usize) -> Option<(&Labels, bool)> {
         Some((self.labels.get(group)?, self.drop_name[group]))
     }
@@ -247,7 +247,7 @@ impl Groups {
         })
     }
 
-    /// Returns a group's flags at a step. They are zero if there is no cell to write.
+    /// Returns flags for the kinds of values that a group has at a step. Zero means that there is nothing to encode.
     pub(super) fn flags(&self, group: usize, step: usize) -> u8 {
         self.flags[group * self.len + step]
     }

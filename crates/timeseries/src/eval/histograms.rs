@@ -1,4 +1,4 @@
-//! histogram_quantile, histogram_quantiles, histogram_fraction: over native and classic histograms.
+//! Evaluates `histogram_quantile`, `histogram_quantiles` and `histogram_fraction` on native and classic histograms.
 
 use std::collections::HashMap;
 
@@ -14,13 +14,13 @@ const BOUND: &str = "le";
 
 /// The value to compute from each histogram.
 pub(crate) enum Question<'a> {
-    /// A quantile, and the label that distinguishes it from others.
+    /// A quantile. For `histogram_quantiles`, also the label that identifies this quantile in the result.
     Quantile(&'a Steps, Option<(&'a str, String)>),
     /// The fraction of observations between two values.
     Fraction(&'a Steps, &'a Steps),
 }
 
-/// The series of one histogram: a native one, classic buckets by bound, or both.
+/// The series that make up one histogram: a native histogram series, one series per classic bucket, or both.
 #[derive(Default)]
 struct Family {
     native: Option<usize>,

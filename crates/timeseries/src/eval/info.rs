@@ -1,4 +1,5 @@
-//! `info(v, {labels})`: labels of info metrics, such as `target_info`, added to the series of the same target.
+//! Evaluates `info(v, {labels})`. It adds the labels of info metrics, such as `target_info`, to the series of the same
+//! target.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -21,7 +22,7 @@ pub struct Info {
 }
 
 impl Info {
-    /// Takes the matchers of the second argument.
+    /// Creates the selection from the matchers in the second argument of `info()`.
     pub fn new(matchers: &[Matcher]) -> Self {
         let (named, data): (Vec<Matcher>, Vec<Matcher>) = matchers.iter().cloned().partition(|m| m.name == METRIC_NAME);
         let positive = named.iter().any(|m| matches!(m.op, MatchOp::Equal | MatchOp::Regex));
@@ -34,12 +35,12 @@ impl Info {
         Self { names, data }
     }
 
-    /// Returns the conditions on the series to read.
+    /// Returns the matchers that select the info series to read.
     pub fn matchers(&self) -> Vec<Matcher> {
         self.names.iter().chain(&self.data).cloned().collect()
     }
 
-    /// Adds to `base` the labels of `infos`, whose values are the times of their samples.
+    /// Adds the labels of the info series `infos` to the series in `base`. The values in `infos` must be sample times.
     pub(crate) fn apply(&self, base: Vec<Row>, infos: &[Row], len: usize) -> Result<Vec<Row>, Error> {
         let mut by_target: HashMap<Labels, Vec<usize>> = HashMap::new();
         for (i, info) in infos.iter().enumerate() {
@@ -95,7 +96,8 @@ impl Info {
         Ok(())
     }
 
-    /// Merges a series' labels with those of its info series. Returns `None` if the matchers reject them.
+    /// Merges a series' labels with those of its info series. Returns `None` if the matchers require an info series and
+    /// there is none.
     fn labels(&self, row: &Row, chosen: &[usize], infos: &[Row]) -> Result<Option<Labels>, Error> {
         let mut added: BTreeMap<&str, &str> = BTreeMap::new();
         for info in chosen {
@@ -122,7 +124,7 @@ impl Info {
     }
 }
 
-/// Returns the labels of the target.
+/// Returns the labels that identify a series' target: `instance` and `job`.
 fn target(labels: &Labels) -> Labels {
     labels.filter(|name| TARGET.contains(&name))
 }

@@ -10,7 +10,7 @@ use crate::histogram::Histogram;
 pub(crate) struct Loaded(Vec<u64>);
 
 impl Loaded {
-    /// Creates one counter per step. A single counter counts all steps together.
+    /// Creates one sample counter per step. If `steps` is 1, that counter gets the samples of all steps.
     pub(crate) fn new(steps: usize) -> Self {
         Self(vec![0; steps.max(1)])
     }
@@ -52,7 +52,7 @@ impl Loaded {
         });
     }
 
-    /// Counts all samples of each window. They must not include staleness markers.
+    /// Counts all samples of each window. `samples` must not include staleness markers.
     pub(crate) fn all(&mut self, window: &Window, samples: &Samples) {
         if samples.histograms.is_empty() {
             window.slide(samples.times, |step, _, low, high| self.add(step, (high - low) as u64));

@@ -14,7 +14,7 @@ pub enum MapKind {
     Function(Function),
     /// Unary minus.
     Negate,
-    /// An operator with the scalar at its right, or at its left.
+    /// A binary operator with one scalar operand, on either side.
     Operator { op: BinaryOp, scalar_left: bool, return_bool: bool },
 }
 
@@ -219,7 +219,7 @@ impl Map {
         }
     }
 
-    /// MetricsQL: gaps are filled with the scalar.
+    /// Applies MetricsQL's `default` operator, which fills the gaps of a series with the scalar.
     fn default(&self, scalar_left: bool, row: &mut Row) {
         for step in 0..row.floats.len() {
             let scalar = self.params[0].at(step);

@@ -1,4 +1,4 @@
-//! Evaluation: plan, folds, answer.
+//! Evaluates a query: plans it, folds its series, and computes the answer.
 //!
 //! A language compiles its query to a `plan` whose leaves are selectors. A `fold` turns each series into a row of
 //! values by step (`window`, `range`, `rate`, `range_histogram`, `widened`), transforms it (`maps`) and adds it to its
@@ -76,7 +76,7 @@ impl Default for Limits {
     }
 }
 
-/// Memory that evaluations share.
+/// A memory budget that concurrent queries share.
 pub trait Memory: fmt::Debug + Send + Sync {
     /// Reserves memory for this many more points. Fails if there is no room.
     fn keep(&self, points: u64) -> Result<(), Error>;
@@ -85,7 +85,7 @@ pub trait Memory: fmt::Debug + Send + Sync {
     fn let_go(&self, points: u64);
 }
 
-/// When a query is evaluated, and within which limits.
+/// The evaluation times and the limits of a query.
 #[derive(Clone, Debug)]
 pub struct Params {
     /// The time of the first step, in Unix milliseconds.
@@ -102,11 +102,11 @@ pub struct Params {
     pub limits: Limits,
     /// The caller sets this flag to cancel the query.
     pub cancel: Option<Arc<AtomicBool>>,
-    /// The shared memory that all kept points are charged to.
+    /// The shared memory budget. Every point that the query holds in memory counts against it.
     pub memory: Option<Arc<dyn Memory>>,
     /// Whether to return a matrix even for one step, as for a range query whose end equals its start.
     pub range_query: bool,
-    /// Whether to count the samples that each step takes: [`Stats::steps`].
+    /// Whether to count the samples that each step uses, for [`Stats::steps`].
     pub count_steps: bool,
 }
 
@@ -175,7 +175,7 @@ pub struct Evaluation {
     usage: Arc<Usage>,
     selections: Vec<Selection>,
     is_range: bool,
-    /// How far the step alignment of subqueries can move a selection.
+    /// How far the step alignment of subqueries can shift the time range that a selector reads.
     slack_ms: i64,
 }
 
@@ -209,8 +209,8 @@ impl Evaluation {
         &self.selections
     }
 
-    /// Returns how far before and after any step samples can matter, in milliseconds. The second value is negative if
-    /// only older samples matter. Applies to a query that [`Compile::is_divisible`] and reads series.
+    /// Returns how far a step looks back and ahead for samples, in milliseconds. The second value is negative if a step
+    /// uses only older samples. Valid only if the query reads series and [`Compile::is_divisible`] is true.
     pub fn reach_ms(&self) -> Option<(i64, i64)> {
         let (first, last) = (self.plan.grid.start, self.plan.grid.time(self.plan.grid.len.saturating_sub(1)));
         let min = self.selections.iter().map(|selection| selection.min_ms).min()?;

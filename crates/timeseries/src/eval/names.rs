@@ -56,7 +56,7 @@ fn expand(template: &str, found: &regex::Captures, text: &mut String) -> bool {
             None => rest.split_at(rest.find(|c| !is_part(c)).unwrap_or(rest.len())),
         };
         if name.is_empty() || !name.chars().all(is_part) {
-            // Not a reference, so the dollar sign is literal.
+            // No capture name follows, so the dollar sign is literal.
             text.push('$');
             continue;
         }
@@ -163,7 +163,8 @@ fn natural(a: &str, b: &str) -> Ordering {
     }
 }
 
-/// Returns the labels of `absent`: those that an equality matcher sets and no later matcher names.
+/// Returns the labels of the result of `absent`. Each equality matcher gives one label, unless a later matcher has the
+/// same label name.
 pub fn absent_labels(matchers: &[Matcher]) -> Labels {
     let mut pinned: Vec<(&str, Option<&str>)> = vec![];
     for matcher in matchers.iter().filter(|m| !is_metadata(&m.name)) {

@@ -30,7 +30,7 @@ pub fn float_op(op: BinaryOp, a: f64, b: f64) -> f64 {
 }
 
 fn power(a: f64, b: f64) -> f64 {
-    // Squares are common, and exact this way.
+    // Squaring is common, and a multiplication gives the exactly rounded result.
     if b == 2.0 { a * a } else { a.powf(b) }
 }
 

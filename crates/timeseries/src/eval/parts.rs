@@ -40,7 +40,7 @@ enum Floats {
 
 impl Part {
     /// Copies an inclusive range of steps, in milliseconds, from an answer. Returns `None` if the answer is not a
-    /// matrix, or has annotations that count steps and so cannot be split.
+    /// matrix, or if an annotation reports a number of affected steps, which cannot be split.
     pub fn cut(answer: &Answer, step_ms: i64, from_ms: i64, to_ms: i64) -> Option<Self> {
         let Value::Matrix(series) = &answer.value else { return None };
         if step_ms <= 0 || from_ms > to_ms || !answer.annotations.counted.is_empty() {
@@ -126,14 +126,14 @@ fn inside<T>(points: &[(i64, T)], from_ms: i64, to_ms: i64) -> &[(i64, T)] {
     points.get(from..to).unwrap_or_default()
 }
 
-/// The parts of one answer, which come in time order.
+/// Joins the parts of one range query's answer. The parts must be added in time order.
 #[derive(Debug, Default)]
 pub struct Parts {
     places: HashMap<Labels, usize>,
     series: Vec<SeriesPoints>,
     warnings: BTreeSet<String>,
     infos: BTreeSet<String>,
-    /// Infos that count steps, by detail and position.
+    /// The info messages that report a number of affected steps, keyed by metric name and position in the query.
     counted: BTreeMap<(String, (u32, u32)), Raised>,
     stats: Stats,
     points: u64,
@@ -192,7 +192,7 @@ impl Parts {
     /// Returns the joined answer.
     pub fn finish(self) -> Answer {
         let mut series = self.series;
-        // After a cut, a series may have no points left.
+        // If only some steps of a part were added, a series may have no points.
         series.retain(|one| !one.floats.is_empty() || !one.histograms.is_empty());
         series.sort_by(|a, b| a.labels.cmp(&b.labels));
         let counted = self.counted.into_iter().map(|((detail, position), raised)| Counted { detail, position, raised });

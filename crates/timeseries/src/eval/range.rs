@@ -45,7 +45,7 @@ pub(crate) struct Context<'a> {
 }
 
 impl Context<'_> {
-    /// Adds an annotation about the range.
+    /// Adds an annotation that points to the function's range argument.
     pub(crate) fn note(&mut self, note: Note) {
         self.notes.add(note, self.call.arg_span, self.name);
     }
@@ -192,7 +192,8 @@ fn floats(samples: &Samples, row: &mut Row, context: &mut Context) {
     }
 }
 
-/// Evaluates a float-only function on non-empty windows. The caller has already annotated any histograms.
+/// Evaluates a float-only function on non-empty windows. The caller has already added the annotation about ignored
+/// histograms.
 pub(super) fn of_floats(samples: &Samples, row: &mut Row, context: &mut Context) {
     floats(&Samples { histogram_times: &[], histograms: &[], ..*samples }, row, context);
 }

@@ -59,7 +59,7 @@ pub(super) fn apply(samples: &Samples, row: &mut Row, context: &mut Context) {
     }
 }
 
-/// Returns the value of one window, which is not empty.
+/// Evaluates the range function on the samples of one window. The window must not be empty.
 fn of_window(part: &Samples, reference: i64, context: &mut Context) -> Option<Point> {
     let (floats, histograms) = (part.values.len(), part.histograms.len());
     let first_float = || part.times.first().copied().unwrap_or(i64::MAX);
@@ -113,7 +113,7 @@ fn of_float_window(part: &Samples, reference: i64, context: &mut Context) -> Opt
     (!super::rows::is_absent(out[0])).then_some(Point::Float(out[0]))
 }
 
-/// Adds or subtracts. If the buckets are incompatible, adds an annotation and returns `None`.
+/// Adds `other` to `into`, or subtracts it. If the buckets are incompatible, adds an annotation and returns `None`.
 pub(super) fn join(into: &mut Histogram, other: &Histogram, add: bool, context: &mut Context) -> Option<()> {
     let joined = if add { into.add(other) } else { into.subtract(other) };
     match joined {

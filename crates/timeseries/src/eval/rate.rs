@@ -1,4 +1,4 @@
-//! `rate`, `increase`, `delta` of floats, extrapolated to the bounds of the range.
+//! Computes `rate`, `increase` and `delta` of floats, extrapolated to the bounds of the range.
 
 use super::range::{Context, Scratch};
 use super::window::Samples;
@@ -29,11 +29,11 @@ impl Ends {
     }
 
     /// Returns the extrapolation factor. A counter that starts at `first` and grew by `growth` is not extrapolated back
-    /// below zero. `RESETS` says whether that is likely. It changes only the speed.
+    /// below zero. `RESETS` says whether this limit is likely to apply. It affects only the speed, not the result.
     #[inline]
     pub(super) fn factor<const RESETS: bool>(self, counter: Option<(f64, f64)>) -> f64 {
-        // Divisions dominate the cost of a rate. Samples nearly always reach both bounds, and this test needs no
-        // division.
+        // Divisions dominate the cost of a rate. So first test, without dividing, for the usual case: the samples come
+        // close to both bounds of the range.
         let reaches = |gap: f64| gap * self.intervals < self.sampled * 1.09;
         if !(reaches(self.to_start) && reaches(self.to_end)) {
             return self.factor_at_an_end(counter);
@@ -64,7 +64,8 @@ impl Ends {
     #[cold]
     fn factor_at_an_end(mut self, counter: Option<(f64, f64)>) -> f64 {
         let average = self.sampled / self.intervals;
-        // If a sample is missing at a bound, the series began or ended there. Assume half an interval.
+        // If a sample is missing at a bound, the series began or ended there. Extrapolate by only half a sample
+        // interval.
         let threshold = average * 1.1;
         if self.to_start >= threshold {
             self.to_start = average / 2.0;
@@ -92,7 +93,7 @@ pub(super) fn extrapolated(samples: &Samples, out: &mut [f64], context: &mut Con
     let seconds = if context.call.function == Function::Rate { context.call.range_ms as f64 / 1000.0 } else { 1.0 };
     let has_resets = counter && find_resets(samples, context.scratch);
     if !has_resets && samples.starts.0.is_empty() {
-        // Most series are this simple, and a loop of their own is faster.
+        // Most series have no counter resets and no start times. A separate loop for them is faster.
         return window.slide(times, |step, reference, low, high| {
             if high - low >= 2 {
                 let growth = values[high - 1] - values[low];
@@ -120,8 +121,8 @@ pub(super) fn extrapolated(samples: &Samples, out: &mut [f64], context: &mut Con
     });
 }
 
-/// Returns whether the counter was reset. If so, `values` gets the value before each reset, and `resets` gets the number
-/// of resets up to each sample.
+/// Returns whether the counter was reset. If so, `values` gets the value before each reset, and `resets` gets the
+/// number of resets up to each sample.
 fn find_resets(samples: &Samples, Scratch { resets, values: lost }: &mut Scratch) -> bool {
     resets.clear();
     resets.push(0);
@@ -133,7 +134,7 @@ fn find_resets(samples: &Samples, Scratch { resets, values: lost }: &mut Scratch
     lost.resize(resets.len(), 0.0);
     let mut count = 0;
     for (reset, before) in resets[1..].iter_mut().zip(samples.values) {
-        // The slot is overwritten until a reset keeps it. That needs no branch.
+        // Always write the value, but advance `count` only at a reset. This avoids a branch.
         lost[count as usize] = *before;
         count += *reset;
         *reset = count;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::histogram::Histogram;
 use crate::labels::Labels;
 
-/// Marks a step without a float. Arithmetic never gives it: its bits are those of a signaling NaN.
+/// The marker for a step without a float. It is a signaling NaN, so arithmetic never produces it.
 pub(crate) const ABSENT: f64 = f64::from_bits(0x7ff4_0000_b0ba_0001);
 
 /// Returns whether the value is the marker for a step without a float.
@@ -44,7 +44,7 @@ pub(crate) struct Row {
     /// Whether to drop the name, type and unit labels at the end of the query.
     pub drop_name: bool,
     pub floats: Vec<f64>,
-    /// Allocated only if the row has a histogram.
+    /// The histogram at each step. Allocated only if the row has at least one.
     pub histograms: Option<Box<Histograms>>,
 }
 
@@ -60,7 +60,7 @@ impl Row {
         Self { labels, drop_name: false, floats: vec![ABSENT; len], histograms: None }
     }
 
-    /// Returns the row's size in points: one per step, plus the weight of its histograms.
+    /// Returns the row's size in points: one per step, plus the size of its histograms.
     pub(crate) fn points(&self) -> usize {
         let histograms = self.histograms.iter().flat_map(|histograms| histograms.iter().flatten());
         self.floats.len() + histograms.map(|histogram| histogram.weight() as usize).sum::<usize>()
@@ -114,7 +114,7 @@ impl Row {
             && self.histograms.as_ref().is_none_or(|h| h.iter().all(Option::is_none))
     }
 
-    /// Changes each float; histograms stay.
+    /// Applies `change` to each float, and leaves histograms unchanged.
     pub(crate) fn map_floats(&mut self, change: impl Fn(f64) -> f64) {
         for value in &mut self.floats {
             if !is_absent(*value) {

@@ -89,7 +89,7 @@ impl<'a> Run<'a> {
         nodes.iter().map(|node| Ok(Steps::of(self.numbers(node, grid)?))).collect()
     }
 
-    /// Returns the samples of the range selector that is the answer.
+    /// Returns the samples of the answer, if the whole query is a range vector.
     pub(crate) fn matrix(&mut self, grid: &Grid) -> Result<Option<Vec<RawSeries>>, Error> {
         let plan = self.plan;
         let Node::Matrix { window, source, widening } = &plan.root else { return Ok(None) };
@@ -163,7 +163,7 @@ impl<'a> Run<'a> {
         Ok((value, inner.map_or(0, |loaded| loaded.total())))
     }
 
-    /// Returns the rows of a leaf, each of which is taken once.
+    /// Moves the result rows out of a leaf. Call it only once per leaf.
     fn leaf(&mut self, leaf: usize) -> Vec<Row> {
         let folded = &mut self.leaves[leaf];
         if let (Some(all), Some(loaded)) = (&mut self.loaded, &folded.loaded) {
@@ -174,7 +174,8 @@ impl<'a> Run<'a> {
 
     fn eval(&mut self, node: &Node, grid: &Grid) -> Result<Data, Error> {
         self.usage.check()?;
-        // Count values that come from no series. `vector` reuses its input, so it is not counted.
+        // Count values that come from no series against the limit on points. `vector()` reuses its input, so it is not
+        // counted.
         if matches!(
             node,
             Node::Number(_)

@@ -44,14 +44,14 @@ pub struct Selection {
     pub starts: bool,
     /// Whether the query must know when series end, because each step takes the latest sample.
     pub ends: bool,
-    /// Where the selector stands in the query.
+    /// The position of the selector in the query text.
     pub span: Span,
 }
 
 /// The windows of a query whose step is longer than its lookback. Samples between the windows are not needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Windows {
-    /// The last millisecond of any one window.
+    /// The last millisecond of one of the windows. The others end a multiple of `step_ms` before or after it.
     end_ms: i64,
     /// The interval between the ends of two windows.
     step_ms: i64,

@@ -6,11 +6,11 @@
 pub struct Start {
     /// The time of the sample, in Unix milliseconds.
     pub sample_ms: i64,
-    /// When its counter was zero, in Unix milliseconds.
+    /// The time at which the sample's counter was zero, in Unix milliseconds.
     pub zero_ms: i64,
 }
 
-/// The sorted starts of one series.
+/// The counter start times of one series, sorted.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Starts<'a>(pub &'a [Start]);
 
@@ -19,21 +19,22 @@ impl Starts<'_> {
         self.0[..self.0.partition_point(|start| start.sample_ms <= sample)].last().map(|start| start.zero_ms)
     }
 
-    /// Drops the starts if all are before `time`, because they cannot change a result.
+    /// Drops the start times if all are before `time`, because they cannot change a result.
     pub fn since(self, time: i64) -> Self {
         if self.0.iter().any(|start| start.zero_ms >= time) { self } else { Starts(&[]) }
     }
 
-    /// Returns when the counter of a window's first sample began, if that is inside the window.
+    /// Returns the start time of a window's first sample, if that start time is inside the window.
     #[inline]
     pub fn inside(self, window_start: i64, first: i64) -> Option<i64> {
         self.of(first).filter(|zero| window_start < *zero && *zero < first)
     }
 
-    /// Returns whether the counter began again between two neighbouring samples.
+    /// Returns whether the counter restarted between two neighbouring samples.
     pub fn between(self, before: i64, after: i64) -> bool {
         let Some(zero) = self.of(after).filter(|zero| self.of(before) != Some(*zero)) else { return false };
-        // A sample that starts at its own time has an unknown start, and the next sample points back at it.
+        // A start time equal to the sample's own time means "unknown". The next sample then gives that time as its
+        // start, which is not a restart.
         zero < after && (zero > before || zero == before && self.of(before).is_some_and(|earlier| earlier < before))
     }
 

@@ -43,12 +43,12 @@ pub(crate) fn sum(values: &[f64]) -> f64 {
     sum.total()
 }
 
-/// A mean that stays finite where the sum would not.
+/// A running mean that stays finite even if the sum of the values would overflow.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Mean {
     sum: Sum,
     pub count: f64,
-    /// Whether `sum` holds the mean already.
+    /// Whether `sum` holds a running mean instead of a sum.
     incremental: bool,
 }
 

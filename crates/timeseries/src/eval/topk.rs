@@ -27,7 +27,8 @@ fn groups(by: &GroupBy, rows: &[Row]) -> (Vec<usize>, Vec<Labels>) {
     (of_row, labels)
 }
 
-/// Keeps the selected values at each step. If there is only one step, rows are sorted by rank.
+/// Keeps the values that `topk`, `bottomk`, `limitk` or `limit_ratio` selects at each step. If there is only one step,
+/// rows are sorted by rank.
 pub(crate) fn select(
     aggregation: &Aggregation,
     param: &Steps,
@@ -59,7 +60,7 @@ pub(crate) fn select(
         }
         return Ok(ratio(param, rows));
     }
-    // If the parameter is NaN at every step, it has no maximum.
+    // Nothing is selected if `k` is always below 1. That does not apply if `k` is always NaN, and so has no maximum.
     if most < 1.0 && !(has_nan && most == f64::NEG_INFINITY) {
         return Ok(vec![]);
     }
@@ -157,7 +158,7 @@ fn best_k(
     let mut kept: Vec<Option<Row>> = vec![None; rows.len()];
     let mut order = vec![];
     for (cell, mut heap) in heaps.into_iter().enumerate() {
-        // Sort the best first, and break ties by labels.
+        // Sort by rank, highest first, and break ties by labels.
         heap.sort_by(|a, b| {
             if worse(a.0, b.0) {
                 std::cmp::Ordering::Greater

@@ -1,4 +1,4 @@
-//! `anchored` and `smoothed` ranges, which have a value at both bounds.
+//! Evaluates `anchored` and `smoothed` ranges, which get a value at their exact start and end.
 
 use std::sync::Arc;
 
@@ -74,7 +74,7 @@ pub(super) fn apply(samples: &Samples, row: &mut Row, context: &mut Context) {
         let start = end - context.call.range_ms;
         let (times, values) = (&samples.times[floats.clone()], &samples.values[floats.clone()]);
         if matches!(function, Function::Changes | Function::Resets) {
-            // These functions count events after the sample at the start of the range.
+            // `changes` and `resets` count from the sample at the start of the range.
             let histogram_times = &samples.histogram_times[histograms.clone()];
             let part =
                 Samples { times, values, histogram_times, histograms: &samples.histograms[histograms], ..*samples };

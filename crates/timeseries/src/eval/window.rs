@@ -35,7 +35,7 @@ impl Window {
         self.at.unwrap_or_else(|| self.grid.time(step)) - self.offset
     }
 
-    /// Returns the first and last millisecond that some step looks at.
+    /// Returns the first and last millisecond that the windows of all steps cover.
     pub(crate) fn bounds(&self) -> (i64, i64) {
         let last = self.grid.len.saturating_sub(1);
         (self.reference(0) - self.before + 1, self.reference(last) + self.after)
@@ -67,7 +67,7 @@ impl Window {
         if self.at.is_some() || self.grid.step <= 0 {
             return 0..self.grid.len;
         }
-        // reference + after >= first, and reference - before < last.
+        // A step qualifies if `reference + after >= first` and `reference - before < last`.
         let shift = self.grid.start - self.offset;
         let low = (first - self.after - shift).div_euclid(self.grid.step).max(0);
         let high = ((last + self.before - shift).div_euclid(self.grid.step) + 1).max(0);

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use super::{Histogram, ResetHint};
 
-/// Exponential and custom buckets cannot be joined.
+/// The error for combining a histogram that has exponential buckets with one that has custom buckets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Incompatible;
 
@@ -119,7 +119,7 @@ impl Histogram {
         collision
     }
 
-    /// Brings both zero buckets to one threshold.
+    /// Widens the zero buckets of two histograms until they have the same threshold.
     fn align_zero(&mut self, other: &mut Cow<Self>, lost: Option<&mut Self>) {
         while self.zero_threshold != other.zero_threshold {
             if self.zero_threshold > other.zero_threshold {
@@ -169,7 +169,7 @@ impl Histogram {
         (self.positive, self.negative, self.zero_threshold) = (positive, negative, threshold);
     }
 
-    /// Merges buckets until they are those of a coarser schema.
+    /// Lowers the histogram's resolution to `schema` by merging neighbouring buckets.
     pub(super) fn reduce(&mut self, schema: i32) {
         if schema >= self.schema {
             return;
@@ -263,12 +263,12 @@ impl Total {
         [&self.sum, &self.lost]
     }
 
-    /// Returns the inverse of [`Total::parts`].
+    /// Rebuilds a total from the sum and rounding compensation that [`Total::parts`] returned.
     pub(crate) fn of_parts([sum, lost]: [Histogram; 2]) -> Self {
         Self { sum, lost }
     }
 
-    /// See [`Histogram::weight`].
+    /// Returns the total's size for sample limits. See [`Histogram::weight`].
     pub(crate) fn weight(&self) -> u64 {
         self.sum.weight()
     }
@@ -297,7 +297,8 @@ impl Total {
         }
         self.lost.hint = self.sum.hint;
         let Self { mut sum, lost } = self;
-        // Both have the same layout, because they were changed together. After an overflow, the compensation is NaN.
+        // The sum and its rounding compensation have the same bucket layout, because they were changed together. After
+        // an overflow, the compensation is NaN.
         if !lost.sum.is_nan() && !sum.sum.is_nan() {
             let _joined = sum.add(&lost);
         } else {

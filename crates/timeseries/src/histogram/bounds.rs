@@ -3,7 +3,7 @@
 
 use std::sync::LazyLock;
 
-/// The finest schema that has a table.
+/// The highest-resolution schema that has a table of bucket bounds.
 pub(super) const FINEST: i32 = 8;
 
 /// For each schema, the bounds from 0.5 up to but excluding 1.
@@ -29,8 +29,8 @@ pub(super) fn of(index: i32, schema: i32) -> f64 {
     2.0 * bound * f64::from(index >> schema).exp2()
 }
 
-/// Returns 2 to the power of `x`, by a polynomial: FreeBSD's `e_exp.c` for powers of two, as Go's `math.Exp2` computes
-/// it.
+/// Returns 2 to the power of `x`. It uses the same polynomial as Go's `math.Exp2`, which comes from FreeBSD's
+/// `e_exp.c`.
 fn power_of_two(x: f64) -> f64 {
     const LN2_HIGH: f64 = 6.931_471_803_691_238e-1;
     const LN2_LOW: f64 = 1.908_214_929_270_587_7e-10;

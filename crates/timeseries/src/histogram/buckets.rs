@@ -70,12 +70,13 @@ impl Histogram {
         Bucket { lower: -upper, upper, lower_inclusive: true, upper_inclusive: true, count }
     }
 
-    /// Returns all buckets from the lowest, cut where they would overlap the zero bucket.
+    /// Returns all buckets in ascending order. Their bounds are clipped so that no bucket overlaps the zero bucket.
     pub fn buckets(&self) -> Vec<Bucket> {
         self.buckets_with(self.zero_count > 0.0)
     }
 
-    /// Returns the buckets for an answer. They include a zero bucket with a negative or NaN count, which quantiles skip.
+    /// Returns the buckets to show in an answer. The zero bucket is included even if its count is negative or NaN,
+    /// although quantiles skip it then.
     pub(super) fn shown_buckets(&self) -> Vec<Bucket> {
         self.buckets_with(self.zero_count != 0.0 && self.schema != super::CUSTOM_BUCKETS)
     }

@@ -1,4 +1,4 @@
-//! Quantiles and fractions of classic histograms: cumulative counts by upper bound.
+//! Computes quantiles and fractions of classic histograms, which have a cumulative count for each upper bound.
 
 /// A relative difference this small is a rounding error.
 const SMALL_DELTA: f64 = 1e-12;
@@ -36,7 +36,8 @@ pub(crate) fn almost_equal(a: f64, b: f64, tolerance: f64) -> bool {
     difference / size.min(f64::MAX) < tolerance
 }
 
-/// Makes counts rise from bucket to bucket.
+/// Makes the cumulative bucket counts monotonic: a count below the previous bucket's count is set to that count.
+/// Returns a summary of the corrections, ignoring those that only fix rounding errors.
 fn make_monotonic(buckets: &mut [(f64, f64)]) -> Option<Forced> {
     let mut forced: Option<Forced> = None;
     let mut previous = buckets.first()?.1;

@@ -84,7 +84,7 @@ impl Histogram {
         ((200 + 16 * buckets + 8 * self.custom_values.len()) / 16) as u64
     }
 
-    /// Takes out buckets without observations.
+    /// Removes empty buckets.
     pub(crate) fn compact(&mut self) {
         self.positive.retain(|bucket| bucket.1 != 0.0);
         self.negative.retain(|bucket| bucket.1 != 0.0);

@@ -14,7 +14,7 @@ pub(crate) enum Notice {
 }
 
 impl Histogram {
-    /// Cuts the zero bucket to the side that has observations.
+    /// Moves one bound of the zero bucket to 0 if the histogram's other buckets are all positive or all negative.
     fn one_sided(&self, bucket: &mut Bucket) {
         match (self.negative.is_empty(), self.positive.is_empty()) {
             (true, false) => bucket.lower = 0.0,
@@ -35,7 +35,8 @@ impl Histogram {
         if self.count == 0.0 || q.is_nan() {
             return (f64::NAN, None);
         }
-        // Search from the nearer end, to minimize the effect of NaN observations and rounding.
+        // Search the buckets from the end that is nearer to the quantile, to minimize the effect of NaN observations
+        // and rounding.
         let has_nan = self.sum.is_nan();
         let forwards = has_nan || q < 0.5;
         let mut buckets = self.buckets();

@@ -1,4 +1,4 @@
-//! Whether a counter was reset between two histograms.
+//! Detects whether a counter was reset between two histograms.
 
 use super::{Histogram, ResetHint};
 

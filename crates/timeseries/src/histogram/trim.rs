@@ -41,7 +41,7 @@ impl Histogram {
     }
 }
 
-/// Returns how many observations of a bucket stay, and where the middle of them is.
+/// Returns how many observations of a bucket remain after trimming, and the midpoint of their range.
 fn kept(bucket: &Bucket, at: f64, upper: bool, positive: bool, linear: bool) -> (f64, f64) {
     let (all, some) =
         if upper { (bucket.upper <= at, bucket.lower < at) } else { (bucket.lower >= at, bucket.upper > at) };

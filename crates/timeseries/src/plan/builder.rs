@@ -13,25 +13,25 @@ pub trait Compile {
     /// Returns the query as it was written. Spans point into this text.
     fn text(&self) -> &str;
 
-    /// Returns the type of its answer.
+    /// Returns the type of the query's answer.
     fn value_type(&self) -> Type;
 
-    /// Returns whether each step has the same values, whichever other steps are evaluated with it.
+    /// Returns whether the query can be split by steps: each step's result is independent of the other steps.
     fn is_divisible(&self) -> bool;
 
-    /// Adds its selectors to the builder, and returns the tree above them.
+    /// Adds the query's selectors to the builder as leaves, and returns the tree of operations on their results.
     fn compile(&self, builder: &mut Builder, grid: Grid) -> Result<Compiled, Error>;
 }
 
-/// The tree of a query, and facts that only its language knows.
+/// A query's tree of operations, with the properties that the compiler of its language must supply.
 pub struct Compiled {
     /// The node that gives the answer.
     pub root: Node,
     /// Whether the query sorts an instant answer itself.
     pub is_ordered: bool,
-    /// How far the alignment of subqueries can move a selection, in milliseconds.
+    /// How far the alignment of subqueries can shift the time range that a selector reads, in milliseconds.
     pub slack_ms: i64,
-    /// The number of expressions, if that predicts the cost of the tree.
+    /// The number of expressions in the query, or `None` if that number does not predict the query's cost.
     pub size: Option<u64>,
 }
 
@@ -41,7 +41,7 @@ pub struct Builder {
     pub params: Params,
     /// The selectors that were added to the plan so far.
     pub leaves: Vec<Leaf>,
-    /// Constant vectors are computed during compilation, and count against the limits.
+    /// The query's resource usage. Constant vectors are computed during compilation, and count against the limits.
     pub(crate) usage: Usage,
 }
 
@@ -74,7 +74,7 @@ impl Builder {
         self.leaves.len() - 1
     }
 
-    /// Returns the node's leaf, if more operations can be pushed into it.
+    /// Returns the node as a leaf, if it is a leaf whose folds can still apply more operations.
     fn open_leaf(&mut self, node: &Node) -> Option<&mut Leaf> {
         let Node::Leaf(leaf) = node else { return None };
         self.leaves.get_mut(*leaf).filter(|leaf| leaf.group.is_none() && !matches!(leaf.read, Read::Raw))
@@ -104,7 +104,8 @@ impl Builder {
         Ok(Node::Map { kind, params, keep_name, span, node: Box::new(node) })
     }
 
-    /// Aggregates a node. The spans are those of the whole aggregation and of the node.
+    /// Builds a node that aggregates an input node. The spans locate the whole aggregation and its input in the query
+    /// text.
     pub fn aggregate(
         &mut self,
         op: AggregateOp,

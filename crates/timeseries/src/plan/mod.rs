@@ -18,7 +18,7 @@ pub use crate::eval::rows::{Grid, Steps};
 pub use crate::eval::window::Window;
 pub use builder::{Builder, Compile, Compiled};
 
-/// How a fold reads a series, before it applies maps and grouping.
+/// How a fold reads a series, before it applies per-value operations and aggregation.
 #[derive(Clone, Debug)]
 pub enum Read {
     /// The last sample within the lookback.
@@ -75,10 +75,10 @@ pub struct Leaf {
     pub(crate) group: Option<Arc<Aggregation>>,
 }
 
-/// Where the samples of a function over a range come from.
+/// The source of the samples for a range function, such as `rate`.
 #[derive(Clone, Debug)]
 pub enum RangeSource {
-    /// A leaf that keeps samples.
+    /// The index of a leaf that keeps its raw samples.
     Raw(usize),
     /// An expression at each step of a subquery.
     Subquery(Box<Node>, Grid),
@@ -160,7 +160,8 @@ pub enum Node {
         span: Span,
         node: Box<Node>,
     },
-    /// `histogram_quantile` and related functions. Quantiles may have a label.
+    /// `histogram_quantile` and related functions. `histogram_quantiles` writes each quantile into the label named
+    /// `label`.
     Ask {
         function: Function,
         label: String,

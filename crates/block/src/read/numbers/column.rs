@@ -23,7 +23,7 @@ pub(super) struct Shape {
     pub compression: Compression,
     /// The Parquet definition level that marks a non-null value.
     pub most_defined: u32,
-    /// Whether rows have lists.
+    /// Whether each row holds a list instead of a single value.
     pub list: bool,
     /// The size of a plain-encoded integer in bytes.
     pub width: usize,
@@ -39,7 +39,7 @@ pub(super) struct Column<T> {
     current: Items<T>,
 }
 
-/// The items of a page's rows.
+/// The decoded values of one page, grouped by row.
 #[derive(Default)]
 struct Items<T> {
     first_row: usize,

@@ -32,7 +32,7 @@ pub struct Numbers {
     path: String,
     row_groups: VecDeque<RowGroup>,
     ranges: VecDeque<RowRange>,
-    /// Whether rows come with their start times.
+    /// Whether to decode the start times of the samples too.
     pub with_starts: bool,
 }
 
@@ -239,7 +239,7 @@ impl RowGroup {
         self.flags.seek(row)
     }
 
-    /// Returns whether all samples of a row are in `numbers`.
+    /// Returns whether all samples of a row are stored in the `numbers` column, as integers or scaled decimals.
     fn is_whole(&self, row: usize) -> bool {
         self.numbers.row(row).is_whole(self.offsets.row(row).items.len())
     }
@@ -374,7 +374,7 @@ impl NumberRow<'_> {
                 None => self.floats.get(at).or_else(|| number.map(|number| number as f64)),
             };
             let ends = || self.flags.get(at).is_some_and(|flags| flags & NO_RECORDED_VALUE != 0).then_some(ended);
-            // A point without a number may be there for its exemplars alone.
+            // Skip a point that has no value and does not end its series. It may exist only to carry exemplars.
             if let Some(value) = value.or_else(ends) {
                 values.push(value);
                 times[kept] = times[first + nth];
@@ -385,7 +385,7 @@ impl NumberRow<'_> {
     }
 }
 
-/// Unix milliseconds of Unix nanoseconds, rounded down.
+/// Converts Unix nanoseconds to milliseconds, rounding down.
 #[inline]
 pub fn to_millis(nanos: i64) -> i64 {
     // Unsigned division is faster.

@@ -24,7 +24,7 @@ const SET: u8 = 10;
 const STRUCT: u8 = 12;
 
 thread_local! {
-    /// Creating a decompressor takes longer than decompressing a page.
+    /// Each thread reuses one decompressor, because creating one takes longer than decompressing a page.
     static DECOMPRESSOR: RefCell<Option<Decompressor<'static>>> = const { RefCell::new(None) };
 }
 
@@ -68,7 +68,7 @@ impl Page {
             9 => Encoding::BYTE_STREAM_SPLIT,
             _ => return None,
         };
-        // A dictionary's values are plain, whatever name its encoding has.
+        // A dictionary page is always plain-encoded, whichever encoding its header names.
         let encoding = if header.kind == DICTIONARY { Encoding::PLAIN } else { encoding };
         let count = usize::try_from(header.count).ok().filter(|count| *count <= MOST_VALUES)?;
         Some(Page { encoding, count, bytes })
@@ -213,7 +213,8 @@ mod tests {
 
     #[test]
     fn headers_are_read_past_what_is_unknown() {
-        // type 0, 300 bytes, 200 compressed, crc, a data page of 77 values delta encoded, with statistics.
+        // The header of a data page (type 0) with 77 delta-encoded values, a CRC and statistics. The page has 300
+        // bytes, or 200 when compressed.
         let header = [
             0x15, 0, 0x15, 0xd8, 4, 0x15, 0x90, 3, 0x15, 9, 0x1c, 0x15, 0x9a, 1, 0x15, 10, 0x15, 6, 0x15, 6, 0x1c,
             0x18, 2, b'a', b'b', 0x19, 0x25, 2, 4, 0x11, 0, 0, 0,
