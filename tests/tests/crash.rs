@@ -12,6 +12,7 @@ use rand::rngs::StdRng;
 
 /// How often the server is killed; `BONGHWA_KILLS` sets another number.
 const KILLS: u64 = 50;
+const FAULTS: [Fault; 5] = [Fault::Error, Fault::SlowDown, Fault::Hang, Fault::Torn, Fault::LostAnswer];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_on_a_local_directory() -> Result<()> {
@@ -32,7 +33,7 @@ async fn killed_while_s3_fails() -> Result<()> {
     let s3 = S3::start(seed).await?;
     Run::new(seed, Store::S3(s3.clone()), Some(s3.clone())).await?.survives().await?;
     println!("faults: {}", s3.faults());
-    for fault in [Fault::Error, Fault::SlowDown, Fault::Hang, Fault::Torn, Fault::LostAnswer] {
+    for fault in FAULTS {
         ensure!(s3.faults().struck(fault) > 0, "{fault:?} never struck: the test shows nothing about it");
     }
     Ok(())
@@ -55,11 +56,14 @@ impl Run {
 
     async fn survives(mut self) -> Result<()> {
         let began = Instant::now();
-        let kills = std::env::var("BONGHWA_KILLS").ok().and_then(|k| k.parse().ok()).unwrap_or(KILLS);
-        for round in 1..=kills {
-            self.burst(round).await?;
+        let wanted = std::env::var("BONGHWA_KILLS").ok().and_then(|k| k.parse().ok()).unwrap_or(KILLS);
+        // Faults are random, so the run continues for a while if one of them has not struck yet.
+        let (mut kills, lacks_fault) = (0, |s3: &S3| FAULTS.iter().any(|fault| s3.faults().struck(*fault) == 0));
+        while kills < wanted || (kills < 4 * wanted && self.failing.as_deref().is_some_and(lacks_fault)) {
+            kills += 1;
+            self.burst(kills).await?;
             self.restart().await?;
-            self.oracle.check(&self.server.sql()).await.map_err(|e| e.context(format!("after kill {round}")))?;
+            self.oracle.check(&self.server.sql()).await.map_err(|e| e.context(format!("after kill {kills}")))?;
         }
         // From the tail, from blocks, and after an orderly stop.
         self.server.flush().await?;
