@@ -1,9 +1,9 @@
-//! Decoding OTLP requests: bytes in, columns out, on one core.
+//! Measures how fast one core decodes OTLP requests into columns.
 //!
-//! The payloads are those of `performance.md`: logs of about 181 B, 1,000 a request; spans of
-//! about 211 B with 5 attributes, traces of 8; gauge points of 20k series. prost stands beside
-//! as the yardstick: it only builds its message structs. Times are those of the thread on its
-//! core, so that neighbours on a busy machine count for little.
+//! The payloads come from `performance.md`. Logs have about 181 B each, with 1,000 per request. Spans have about 211 B
+//! and 5 attributes each, with 8 per trace. Gauge points belong to 20k series. The baseline is prost, which only builds
+//! its message structs. The benchmark measures the thread's CPU time, so other processes on a busy machine have little
+//! effect.
 #![allow(clippy::expect_used, missing_docs)] // A benchmark: its functions are its documentation.
 
 use bonghwa_model::{Signal, codec};
@@ -24,7 +24,7 @@ use prost::Message;
 
 const START: u64 = 1_795_000_000_000_000_000;
 
-/// Nanoseconds that this thread has run.
+/// Measures the CPU time of this thread, in nanoseconds.
 struct CpuTime;
 
 impl Measurement for CpuTime {
@@ -32,7 +32,7 @@ impl Measurement for CpuTime {
     type Value = u64;
 
     fn start(&self) -> u64 {
-        // The kernel brings the number up to date when it looks for who runs next.
+        // The kernel updates the thread's CPU time when the scheduler runs, so yield before reading it.
         std::thread::yield_now();
         let stat = std::fs::read_to_string("/proc/thread-self/schedstat").expect("Linux counts a thread's time");
         stat.split(' ').next().and_then(|n| n.parse().ok()).expect("the first number is nanoseconds")
@@ -60,7 +60,7 @@ impl Measurement for CpuTime {
     }
 }
 
-/// A small generator of numbers: the same payload in every run.
+/// A small pseudo-random generator, so that every run uses the same payload.
 struct Numbers(u64);
 
 impl Numbers {
@@ -161,7 +161,7 @@ fn spans() -> Vec<u8> {
     ExportTraceServiceRequest { resource_spans }.encode_to_vec()
 }
 
-/// One of 20 requests: 50 points of each of 20 metrics, 20k series in all.
+/// Builds one of 20 requests. Each has 20 metrics with 50 points, which gives 20k series in total.
 fn gauges(request: usize) -> Vec<u8> {
     let mut n = Numbers(3);
     let metrics = (0..20)

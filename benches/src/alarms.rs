@@ -1,4 +1,4 @@
-//! `bench alarms`: how soon an error is in the chat, and how many rules one core evaluates.
+//! `bench alarms` measures the time from an error log to its chat message, and how many rules one core can evaluate.
 
 use std::time::{Duration, Instant};
 
@@ -13,7 +13,7 @@ use crate::process::{self, SERVER};
 use crate::report;
 
 const INTERVAL: Duration = Duration::from_secs(15);
-/// Each rule reads a metric of its own with so many series.
+/// Each rule reads its own metric, which has this many series.
 const SERIES_PER_RULE: usize = 20;
 
 pub async fn run(options: &Options) -> Result<()> {
@@ -30,7 +30,8 @@ async fn post(server: &Bonghwa, path: &str, body: &Value) -> Result<()> {
     Ok(())
 }
 
-/// In each run a new service logs its first error. It has a chat of its own, so that no run waits for Telegram's limits.
+/// In each run, a new service logs its first error. Each service has its own chat, so that Telegram's rate limits delay
+/// no run.
 async fn latency(runs: usize) -> Result<Value> {
     let (chat, file) = (Provider::start().await?, tempfile::NamedTempFile::new()?);
     let route = |n| json!({ "match": { "service": n }, "receiver": n });
@@ -45,7 +46,7 @@ async fn latency(runs: usize) -> Result<Value> {
         Bonghwa::start_with(SERVER, &json!({ "ruler": { "alertmanager_config": file.path() } }).to_string()).await?;
     let mut acked = Vec::new();
     for n in 1..=runs {
-        // The errors fall on all parts of the rule's second.
+        // The rule is evaluated once per second. This pause spreads the errors evenly over that second.
         tokio::time::sleep(Duration::from_millis(373)).await;
         let stream = json!({ "stream": { "service": n }, "values": [[Generator::now(), "ERROR the payment failed"]] });
         post(&server, "loki/api/v1/push", &json!({ "streams": [stream] })).await?;
@@ -59,7 +60,7 @@ async fn latency(runs: usize) -> Result<Value> {
     Ok(json!({ "runs": runs, "p50_seconds": seconds[runs / 2], "p99_seconds": seconds[runs * 99 / 100] }))
 }
 
-/// Groups of 50 rules run for six intervals, while each of their series gets a sample in each interval.
+/// Runs groups of 50 rules for six intervals. Each series that they read gets one sample per interval.
 async fn rules(count: usize) -> Result<Value> {
     let server = Bonghwa::start(SERVER).await?;
     let groups = || (0..count).step_by(50).map(|first| first..first + 50);

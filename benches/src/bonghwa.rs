@@ -1,4 +1,4 @@
-//! Our server: started on an empty directory, flushed, asked what it holds.
+//! Controls a Bonghwa server: starts it on an empty directory, flushes it and queries its data.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,15 +12,15 @@ use tempfile::TempDir;
 use crate::process::{Process, Program, Usage, directory_size, files, free_port};
 use crate::sender::{Dialect, Replay, Target, replay};
 
-/// As it appears in tables.
+/// The server's name in result tables.
 pub const NAME: &str = "Bonghwa";
 
 const START: Duration = Duration::from_secs(60);
 const FLUSH: Duration = Duration::from_secs(300);
 
-/// A server with its default settings, but for those in the caller's environment.
+/// A running server. It uses the default settings, unless the caller's environment variables override them.
 pub struct Bonghwa {
-    // Declared first: the process ends before its directory goes.
+    // Fields are dropped in order. This one is first, so that the process ends before its directory is deleted.
     process: Process,
     dir: TempDir,
     http: reqwest::Client,
@@ -35,7 +35,7 @@ impl Bonghwa {
         Self::start_with(cores, "").await
     }
 
-    /// The same with a configuration, as YAML.
+    /// Like `start`, but with a YAML configuration.
     pub async fn start_with(cores: &'static str, config: &str) -> Result<Bonghwa> {
         let dir = tempfile::Builder::new().prefix("bonghwa-bench-").tempdir()?;
         let (port, otlp) = (free_port()?, free_port()?);
@@ -69,12 +69,12 @@ impl Bonghwa {
         self.process.usage()
     }
 
-    /// Memory of the server that has nothing to do.
+    /// Waits until the memory use of the idle server is stable, and returns it in bytes.
     pub async fn settled_memory(&self) -> Result<u64> {
         self.process.settled_memory(START).await
     }
 
-    /// Sends a set over HTTP; every request is acked.
+    /// Sends a set over HTTP, and waits until every request is acked.
     pub async fn send(&self, set: &Set, dialect: Dialect) -> Result<Replay> {
         let path = match dialect {
             Dialect::Otlp(signal) => signal.path(),
@@ -83,18 +83,18 @@ impl Bonghwa {
         replay(&Target { port: self.otlp, path, dialect }, set).await
     }
 
-    /// Sends metrics by remote write; every request is acked.
+    /// Sends metrics by remote write, and waits until every request is acked.
     pub async fn send_remote_write(&self, set: &Set) -> Result<Replay> {
         let target = Target { port: self.port, path: "/api/v1/write", dialect: Dialect::RemoteWrite };
         replay(&target, set).await
     }
 
-    /// The client of its API.
+    /// Returns the HTTP client for the server's API.
     pub fn http(&self) -> &reqwest::Client {
         &self.http
     }
 
-    /// The address of a path of its API.
+    /// Returns the full URL for an API path.
     pub fn url(&self, path: &str) -> String {
         format!("{}/{path}", self.api)
     }
@@ -107,7 +107,7 @@ impl Bonghwa {
         Ok(())
     }
 
-    /// Compacts what there is to compact, level by level.
+    /// Runs all pending compactions, one level after another.
     pub async fn compact(&self) -> Result<()> {
         for _ in 0..3 {
             let answer = self.http.post(format!("{}/admin/compact", self.api)).send().await?;
@@ -117,7 +117,7 @@ impl Bonghwa {
         Ok(())
     }
 
-    /// Rows that SQL counts, of those that were sent.
+    /// Counts the rows that the benchmark sent, with an SQL query.
     pub async fn count(&self, signal: Signal) -> Result<u64> {
         let query = format!("SELECT count(*) AS n FROM {} WHERE {}", signal.table(), signal.sent());
         let query = json!({ "query": query });
@@ -128,7 +128,7 @@ impl Bonghwa {
         rows[0]["n"].as_u64().with_context(|| format!("no count: {text}"))
     }
 
-    /// Fails unless SQL counts every item of the set: an ack that loses data is worth nothing.
+    /// Fails unless SQL counts every item of the set. This detects the loss of acked data.
     pub async fn check(&self, set: &Set) -> Result<()> {
         let (sent, counted) = (set.items(), self.count(set.signal).await?);
         ensure!(sent == counted, "{sent} {} were acked, SQL counts {counted}", set.signal.table());
@@ -140,7 +140,8 @@ impl Bonghwa {
         directory_size(&self.objects())
     }
 
-    /// Bytes of the blocks in the catalog: what a compaction replaced lies in the store until nobody can read it.
+    /// Returns the total size of the blocks in the catalog. The object store may be larger, because replaced blocks
+    /// stay there until no query can read them.
     pub async fn live_bytes(&self) -> Result<u64> {
         let text = self.http.get(format!("{}/metrics", self.api)).send().await?.error_for_status()?.text().await?;
         let total = |name: &str| -> Result<f64> {
@@ -168,7 +169,7 @@ impl Bonghwa {
     }
 }
 
-/// `bonghwa --version`, without the name.
+/// Returns the version that `bonghwa --version` prints, without the program name.
 pub fn version() -> Result<String> {
     let output = std::process::Command::new(tools::bonghwa()?).arg("--version").output()?;
     let text = String::from_utf8(output.stdout)?;

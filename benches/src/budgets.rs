@@ -1,14 +1,14 @@
-//! What Bonghwa should reach (`design/performance.md`) and must reach: the floor.
+//! Performance budgets. Bonghwa should reach each aim (from `design/performance.md`), and must reach each floor.
 
 use bonghwa_testkit::Signal;
 use serde::Serialize;
 
-/// An aim and a floor.
+/// The target value (aim) and the worst acceptable value (floor) of one measurement.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Budget {
     pub aim: f64,
     pub floor: Option<f64>,
-    /// Which side of them is good.
+    /// Whether higher or lower values are better.
     pub better: Better,
 }
 
@@ -20,7 +20,7 @@ pub enum Better {
 }
 
 impl Budget {
-    /// Whether a figure keeps the limit.
+    /// Returns whether `figure` is at least as good as `limit`.
     pub fn keeps(&self, limit: f64, figure: f64) -> bool {
         match self.better {
             Better::More => figure >= limit,
@@ -29,7 +29,7 @@ impl Budget {
     }
 }
 
-/// Items per CPU-second, acked when fsynced.
+/// The budget for ingested items per CPU-second. Each request is acked after its fsync.
 pub fn ingest(signal: Signal) -> Budget {
     let (aim, floor) = match signal {
         Signal::Logs => (500_000.0, 200_000.0),
@@ -50,7 +50,7 @@ pub fn storage(signal: Signal) -> Budget {
     Budget { aim, floor, better: Better::Less }
 }
 
-/// Memory of all roles with nothing to do, MB.
+/// The budget for the memory of an idle server that runs all roles, in MB.
 pub fn idle_memory() -> Budget {
     Budget { aim: 100.0, floor: Some(150.0), better: Better::Less }
 }

@@ -1,5 +1,6 @@
-//! `bench compaction`: what a compaction makes of the blocks of many flushes, what it costs,
-//! and what queries gain. All in this process, over a directory.
+//! `bench compaction` compacts the blocks of many flushes. It measures the resulting blocks, the cost of the
+//! compaction, and how much faster queries become. Everything runs in this process, with a directory as the object
+//! store.
 
 mod cluster;
 
@@ -27,13 +28,13 @@ use cluster::{Cluster, tenant};
 const TENANTS: usize = 200;
 const RECORDS_PER_HOUR: i64 = 60;
 const HOUR: i64 = 3_600_000_000_000;
-/// 2026-01-01.
+/// 2026-01-01, in Unix nanoseconds.
 const START: i64 = 1_767_225_600_000_000_000;
-/// Requests that one flush of the sets holds.
+/// The number of requests that are flushed together.
 const REQUESTS_PER_FLUSH: usize = 50;
 const QUERY_RUNS: usize = 7;
 
-/// One set before and after.
+/// The measurements of one data set, before and after compaction.
 #[derive(Serialize)]
 struct Outcome {
     set: String,
@@ -73,7 +74,7 @@ pub async fn run(options: &Options) -> Result<()> {
     report::write(options, "compaction", &outcomes)
 }
 
-/// Small blocks of many tenants.
+/// Measures the compaction of small blocks that hold the logs of many tenants.
 async fn week(days: i64) -> Result<Outcome> {
     let mut cluster = Cluster::start(Signal::Logs).await?;
     let mut rng = seed::rng(bonghwa_benches::sets::SEED, 5);
@@ -120,7 +121,7 @@ fn records(rng: &mut rand::rngs::StdRng, number: usize, hour: i64) -> Batch {
     Batch::Logs(batch)
 }
 
-/// One of the sets that the other benchmarks send, in flushes of fifty requests.
+/// Measures the compaction of a data set that the other benchmarks also use. Each flush holds fifty requests.
 async fn of_set(name: &str, signal: Signal, set: Set) -> Result<Outcome> {
     let mut cluster = Cluster::start(signal).await?;
     let tenant = TenantId::default_tenant();
@@ -168,7 +169,7 @@ async fn measure(set: String, cluster: &Cluster, tenant: &TenantId, questions: &
     let before = ask(cluster, tenant, questions).await?;
     let options = CompactorOptions::default();
     let compactor = cluster.compactor(options.clone())?;
-    // Longer ago than every window and the grace of what is replaced.
+    // At this time, every compaction window and the grace period for replaced blocks have ended.
     let now = START + 40 * 24 * HOUR;
     forget_peak()?;
     let (resident_before, _) = process::memory(&read("status")?)?;
@@ -203,7 +204,7 @@ async fn measure(set: String, cluster: &Cluster, tenant: &TenantId, questions: &
     })
 }
 
-/// Each question's answer, as a number of rows, and its time; the first run warms up.
+/// Returns the number of result rows and the duration of each query. The first run is a warm-up and is not timed.
 async fn ask(cluster: &Cluster, tenant: &TenantId, questions: &[Question]) -> Result<Vec<(usize, Spread)>> {
     let engine = cluster.engine();
     let mut answers = Vec::new();
@@ -248,7 +249,7 @@ fn read(file: &str) -> Result<String> {
     std::fs::read_to_string(format!("/proc/self/{file}")).with_context(|| format!("reading /proc/self/{file}"))
 }
 
-/// The peak of resident memory counts from here.
+/// Resets the kernel's record of this process's peak resident memory.
 fn forget_peak() -> Result<()> {
     std::fs::write("/proc/self/clear_refs", "5").context("the kernel keeps the old peak of resident memory")
 }

@@ -1,5 +1,5 @@
-//! `bench ingest`: items and MB per CPU-second of the server, from the first request to the
-//! last byte in a block, every request acked.
+//! `bench ingest` measures how many items and MB the server ingests per CPU-second. The measurement runs from the first
+//! request until all requests are acked and all data is written to blocks.
 
 use anyhow::Result;
 use bonghwa_benches::sets::{Dialects, Set};
@@ -16,7 +16,7 @@ use crate::process::{self, BOTH, SERVER, Usage};
 use crate::report::{self, Align, Spread, Table, mb, rate};
 use crate::sender::Dialect;
 
-/// One system on one set.
+/// The results of one system for one data set.
 #[derive(Serialize)]
 struct Measured {
     signal: &'static str,
@@ -24,24 +24,24 @@ struct Measured {
     version: String,
     durability: Durability,
     items: u64,
-    /// Bytes of its own input.
+    /// The size of the input in bytes, in the format that this system receives.
     bytes: u64,
     /// Items per CPU-second.
     rate: Spread,
-    /// MB of its own input per CPU-second.
+    /// MB of input per CPU-second, in the format that this system receives.
     mb_rate: Spread,
-    /// Items per second of the clock.
+    /// Items per second of wall-clock time.
     wall_rate: Spread,
-    /// MB.
+    /// Peak resident memory, in MB.
     peak_memory: Spread,
     /// Requests that were sent again because the server asked for it.
     repeated: u64,
-    /// Items per second with both cores.
+    /// Items per second when the server may use both cores.
     both_cores: Option<f64>,
     budget: Option<Budget>,
 }
 
-/// What a run cost.
+/// The time and memory that one run used.
 struct Run {
     cpu: f64,
     wall: f64,
@@ -76,7 +76,7 @@ impl Measured {
     }
 }
 
-/// Measures everything that the options want, prints the table and writes the JSON.
+/// Runs the measurements that the options select, prints the table and writes the JSON.
 pub async fn run(options: &Options) -> Result<()> {
     process::pin_sender()?;
     let mut bench = Bench { runs: options.runs(5), measured: vec![], missing: vec![] };
@@ -135,7 +135,7 @@ impl Bench {
         measured.both_cores = Some(set.items() as f64 / both.wall);
         match dialect {
             Dialect::Otlp(signal) => measured.budget = Some(budgets::ingest(signal)),
-            // Compared with OTLP in the table, whose budget is the one that counts.
+            // Remote write has no budget. The table compares it with OTLP, which has one.
             Dialect::RemoteWrite => measured.version.push_str(", remote write"),
         }
         self.measured.push(measured);
@@ -236,7 +236,7 @@ impl Bench {
     }
 }
 
-/// The first tenth.
+/// Returns the first tenth of the set's requests, for a warm-up run.
 fn warm_up(set: &Set) -> Set {
     let requests = set.requests[..set.requests.len().div_ceil(10)].to_vec();
     Set { signal: set.signal, items_per_request: set.items_per_request, requests, lanes: set.lanes }

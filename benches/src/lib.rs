@@ -1,4 +1,4 @@
-//! The telemetry that the benchmarks send: three sets, each made once from a seed, in the
-//! shapes that the budgets were measured with.
+//! The telemetry that the benchmarks send. Each of the three data sets is generated once from a seed. They have the
+//! same shape as the data that was used to set the performance budgets.
 
 pub mod sets;

@@ -1,6 +1,6 @@
-//! `bench`: what Bonghwa takes in per CPU-second, how many bytes it keeps, how much memory it
-//! needs; each beside peers that were measured in the same run. `cargo xtask bench` builds
-//! everything and starts it; `benches/README.md` has the protocol and results.
+//! `bench` measures Bonghwa's ingest rate per CPU-second, its storage size and its memory use. The same run measures
+//! comparable systems (peers). `cargo xtask bench` builds everything and starts this program. `benches/README.md`
+//! describes the method and the results.
 
 // A benchmark reads the real clock and waits for real processes.
 #![allow(clippy::disallowed_methods)]
@@ -36,34 +36,35 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Installs the peers that are missing and says what it installs
+    /// Installs the missing peers (the systems to compare with) and prints their names
     Setup,
-    /// Items and MB per CPU-second, acked and flushed
+    /// Measures the items and MB that are acked and flushed per CPU-second
     Ingest(Options),
-    /// Bytes per item after a flush, idle memory, peak memory
+    /// Measures bytes per item after a flush, idle memory and peak memory
     Storage(Options),
-    /// Bytes, files and query times before and after a compaction, and its own cost
+    /// Measures bytes, files and query times before and after a compaction, and the cost of the compaction
     Compaction(Options),
-    /// Metrics of 20,000, 200,000 and a million series with churn: samples per CPU-second, bytes per sample, memory
-    /// per series; then what `queries` measures
+    /// Measures samples per CPU-second, bytes per sample and memory per series, for 20,000, 200,000 and a million
+    /// series with churn. Then runs `queries`
     Metrics(Options),
-    /// Time of PromQL's usual shapes over 20,000 series
+    /// Measures the time of typical PromQL queries over 20,000 series
     Queries(Options),
-    /// Searches and counts over 20 million log lines, cold and warm, and the delay of live tail
+    /// Measures searches and counts over 20 million log lines, with cold and warm caches, and the delay of live tail
     Logs(Options),
-    /// A trace by its id, searches and metrics over 20 million spans, cold and warm
+    /// Measures lookup by trace id, searches and metrics over 20 million spans, with cold and warm caches
     Traces(Options),
-    /// Seconds from an error to its message, and 5,000 rules on one core
+    /// Measures the time from an error log to its notification, and the cost of 5,000 rules on one core
     Alarms(Options),
 }
 
-/// What to measure.
+/// The command-line options that all benchmarks share.
 #[derive(clap::Args)]
 pub struct Options {
-    /// A twentieth of the items and one run: to try the benchmark, not to quote it
+    /// Use a twentieth of the items and one run. This is only for trying the benchmark: do not quote the results
     #[arg(long)]
     quick: bool,
-    /// Runs of each server after a warm-up; the median counts [default: 5, storage: 1, logs, traces: for a second]
+    /// Runs per server after a warm-up. The median is reported [default: 5; 1 for `storage`; `logs` and `traces` repeat
+    /// each query for one second]
     #[arg(long)]
     runs: Option<usize>,
     /// Only this signal; may be repeated [default: all]
@@ -72,10 +73,10 @@ pub struct Options {
     /// Only queries whose names contain this text
     #[arg(long, default_value = "")]
     query: String,
-    /// Queries read what is not flushed yet
+    /// Do not flush, so that queries read the data from memory
     #[arg(long)]
     tail: bool,
-    /// Only Bonghwa
+    /// Measure only Bonghwa
     #[arg(long)]
     no_peers: bool,
     /// Where the machine-readable results go [default: bench-ingest.json or bench-storage.json in cargo's target directory]
@@ -92,7 +93,7 @@ impl Options {
         self.signals.is_empty() || self.signals.contains(&signal)
     }
 
-    /// A million records or spans; four million points.
+    /// Returns the number of requests per set. A full run has a million log records or spans, or four million points.
     fn requests(&self) -> usize {
         if self.quick { 50 } else { 1_000 }
     }
@@ -117,10 +118,10 @@ fn signal(text: &str) -> Result<Signal, String> {
 
 fn main() -> Result<()> {
     let cli = Cli::parse();
-    // One thread: the sender stays on the core that it is pinned to.
+    // The runtime has one thread, so that the sender stays on the core that it is pinned to.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
-        // Dropping the work kills the servers that it started.
+        // On a signal, the benchmark's future is dropped, which kills the servers that it started.
         tokio::select! {
             done = run(&cli.command) => done,
             signal = ended() => signal.and_then(|()| bail!("interrupted")),

@@ -1,5 +1,5 @@
-//! `bench metrics`: what many series cost that come and go. All servers get the same bytes by remote write, on one
-//! core, until everything is acked and written out.
+//! `bench metrics` measures the cost of many series with churn. Each server runs on one core and gets the same remote
+//! write requests. The measurement ends when all data is acked and flushed.
 
 use anyhow::Result;
 use bonghwa_benches::sets::{self, Set};
@@ -13,22 +13,22 @@ use crate::process::{self, SERVER, Usage};
 use crate::queries;
 use crate::report::{self, Align, Table, mb, rate};
 
-/// Active series, and samples of each.
+/// Pairs of the number of active series and the number of samples per series.
 const SCALES: [(usize, usize); 3] = [(20_000, 200), (200_000, 20), (1_000_000, 8)];
 
-/// One system with so many series.
+/// The results of one system for one number of series.
 #[derive(Serialize)]
 struct Measured {
     system: String,
-    /// At any time; twice as many in all.
+    /// The number of series that are active at the same time. With churn, the total is twice as high.
     series: usize,
     samples: u64,
-    /// CPU seconds until all was acked and written out.
+    /// CPU seconds until all data was acked and flushed.
     cpu: f64,
     wall: f64,
-    /// Resident bytes at most, less those of an idle server.
+    /// Peak resident memory minus the memory of the idle server, in bytes.
     memory: u64,
-    /// Bytes in their final form.
+    /// Stored bytes after compaction.
     stored: u64,
 }
 

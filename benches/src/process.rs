@@ -1,4 +1,4 @@
-//! Child processes on cores of their own, and what they cost.
+//! Runs child processes pinned to CPU cores, and measures their CPU time and memory.
 
 use std::ffi::OsString;
 use std::fs::{File, OpenOptions};
@@ -15,11 +15,11 @@ use serde::Serialize;
 
 /// The server's core. The sender has the other one.
 pub const SERVER: &str = "0";
-/// Both cores, for the peak.
+/// Both cores, for measuring the peak throughput.
 pub const BOTH: &str = "0,1";
 const SENDER: &str = "1";
 
-/// The kernel shows CPU time to programs in hundredths of a second on every architecture.
+/// The unit of CPU times in `/proc`. It is a hundredth of a second on every architecture.
 const TICK: Duration = Duration::from_millis(10);
 const STOP: Duration = Duration::from_secs(60);
 
@@ -33,31 +33,31 @@ pub fn pin_sender() -> Result<()> {
     Ok(())
 }
 
-/// What a process used so far.
+/// The CPU time and memory that a process has used so far.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Usage {
     /// User and system time of all its threads.
     pub cpu: Duration,
-    /// Resident memory now, bytes.
+    /// Current resident memory, in bytes.
     pub memory: u64,
-    /// Resident memory at most, bytes.
+    /// Peak resident memory, in bytes.
     pub peak: u64,
 }
 
-/// What to start.
+/// A program to start, with its arguments.
 #[derive(Clone)]
 pub struct Program {
-    /// For messages.
+    /// The name used in error messages.
     pub name: &'static str,
     pub file: PathBuf,
     pub args: Vec<OsString>,
-    /// As for `taskset -c`.
+    /// The cores to run on, in the format of `taskset -c`.
     pub cores: &'static str,
-    /// Takes its output.
+    /// The file that receives the program's stdout and stderr.
     pub log: PathBuf,
 }
 
-/// A running child. Dropped, it is killed: it and no other.
+/// A running child process. Dropping this value kills that process only.
 pub struct Process {
     program: Program,
     child: Child,
@@ -66,12 +66,12 @@ pub struct Process {
 impl Process {
     pub fn start(program: Program) -> Result<Process> {
         let log = OpenOptions::new().create(true).append(true).open(&program.log)?;
-        // taskset becomes the program: the process id stays.
+        // `taskset` replaces itself with the program, so the child's process id is the program's.
         let child = Command::new("taskset")
             .args(["-c", program.cores])
             .arg(&program.file)
             .args(&program.args)
-            // Meant for the tools that start the benchmark, unknown to a server.
+            // These variables configure the benchmark tools. The server does not recognise them.
             .env_remove("BONGHWA_CACHE")
             .env_remove("BONGHWA_BIN")
             .stdin(Stdio::null())
@@ -91,14 +91,14 @@ impl Process {
         Ok(Usage { cpu: cpu(&read("stat")?)?, memory, peak })
     }
 
-    /// Polls `url` until it answers well.
+    /// Polls `url` until it returns a success status.
     pub async fn ready(&mut self, http: &reqwest::Client, url: &str, within: Duration) -> Result<()> {
         let what = format!("{} becomes ready", self.program.name);
         let answer = wait::until(&what, within, || {
             let ended = self.child.try_wait();
             let request = http.get(url).send();
             async move {
-                // An exit is final: no reason to poll on.
+                // Stop polling if the process has exited.
                 if let Ok(Some(status)) = ended {
                     return Ok(Err(status));
                 }
@@ -116,7 +116,7 @@ impl Process {
         }
     }
 
-    /// Memory once it no longer moves: within 1 % over five looks, a second apart.
+    /// Returns the resident memory once it is stable: five readings, one second apart, must be within 1 %.
     pub async fn settled_memory(&self, within: Duration) -> Result<u64> {
         let mut seconds = tokio::time::interval(Duration::from_secs(1));
         let mut looks: Vec<u64> = vec![];
@@ -133,7 +133,7 @@ impl Process {
         bail!("the memory of {} still moves after {within:?}: {looks:?}", self.program.name)
     }
 
-    /// Waits for the process to end by itself, and well.
+    /// Waits for the process to exit by itself. Fails unless the exit status is success.
     pub async fn end(&mut self, within: Duration) -> Result<()> {
         let what = format!("{} ends", self.program.name);
         let status = wait::until(&what, within, || {
@@ -161,7 +161,7 @@ impl Process {
         Ok(())
     }
 
-    /// Asks the process to end and waits until it has.
+    /// Sends SIGTERM to the process and waits until it exits.
     pub async fn stop(mut self) -> Result<()> {
         self.terminate().await
     }
@@ -179,7 +179,7 @@ impl Process {
         ended.await.with_context(|| self.log()).map(drop)
     }
 
-    /// The end of what it printed.
+    /// Returns the last 30 lines of the process's output.
     fn log(&self) -> String {
         let text =
             std::fs::read(&self.program.log).map(|b| String::from_utf8_lossy(&b).into_owned()).unwrap_or_default();
@@ -198,7 +198,7 @@ impl Drop for Process {
 
 /// User and system time from `/proc/PID/stat`.
 pub fn cpu(stat: &str) -> Result<Duration> {
-    // The second field is the program's name in parentheses and may hold anything.
+    // The second field is the program's name in parentheses. It may contain any character.
     let (_, fields) = stat.rsplit_once(')').context("/proc/PID/stat has no name")?;
     let ticks = |nth: usize| -> Result<u32> {
         Ok(fields.split_whitespace().nth(nth).context("/proc/PID/stat is short")?.parse()?)
@@ -226,7 +226,7 @@ pub fn directory_size(dir: &Path) -> Result<u64> {
     for file in files(dir)? {
         match file.metadata() {
             Ok(metadata) => bytes += metadata.len(),
-            // A server merges and deletes while it is looked at.
+            // The server may merge and delete files while this function lists them.
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             Err(error) => return Err(error).with_context(|| file.display().to_string()),
         }

@@ -1,9 +1,9 @@
-//! `bench queries`: how long PromQL takes over the metrics set, histograms and a month of a few series, the same
-//! queries on every server.
+//! `bench queries` measures the same PromQL queries on every server. The data is the metrics set, some histograms, and
+//! one month of a few series.
 //!
-//! All get the same bytes by remote write, so that names and labels are the same. Each query runs once
-//! to warm up; what is quoted is the median of the others, as a caller over HTTP sees it. The answers
-//! are compared: a fast wrong one is worth nothing.
+//! All servers get the same remote write requests, so names and labels are identical. Each query runs once as a
+//! warm-up. The result is the median time of the later runs, measured at the HTTP client. The answers of the servers
+//! are compared, to detect a fast but wrong answer.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -19,26 +19,26 @@ use crate::peers::metrics::{Kind, MetricStore};
 use crate::process::{self, SERVER};
 use crate::report::{self, Align, Spread, Table};
 
-/// Unix seconds of the set's first samples, and how far apart samples are.
+/// The time of the set's first samples in Unix seconds, and the seconds between samples.
 const START: i64 = 1_767_225_600;
 const STEP: i64 = 15;
 
-/// How long a query is asked again and again, and how often at most: what disturbs the machine for a moment should not
-/// fall on one of the servers.
+/// The minimum time for which a query is repeated, and the maximum number of runs. The repetition keeps a short
+/// disturbance on the machine from distorting the result of one server.
 const LEAST: Duration = Duration::from_secs(2);
 const MOST_RUNS: usize = 10_000;
 
-/// Keeps everything in heads.
+/// A configuration that prevents flushes, so that all data stays in heads.
 const NO_FLUSH: &str = "{ ingester: { flush_bytes: 6GiB, head_bytes: 8GiB, flush_age: 1h } }";
 
-/// When a query is asked.
+/// The time or time range that a query covers.
 #[derive(Clone, Copy, PartialEq)]
 enum Over {
-    /// At the end of the sets.
+    /// An instant query at the time of the last samples.
     Instant,
-    /// Over the metrics set, at each of its steps.
+    /// A range query over the metrics set, with one step per sample.
     Range,
-    /// Over the month before it, hour by hour.
+    /// A range query over the month before the metrics set, with a step of one hour.
     Month,
 }
 
@@ -101,14 +101,14 @@ const SHAPES: [Shape; 13] = [
     },
 ];
 
-/// One system's times of one query, milliseconds.
+/// The times of one query on each system, in milliseconds.
 #[derive(Serialize)]
 struct Timed {
     query: &'static str,
     times: BTreeMap<String, Spread>,
-    /// CPU of the server, milliseconds a query.
+    /// The server's CPU time per query, in milliseconds.
     cpu: BTreeMap<String, f64>,
-    /// Servers whose answers are not ours.
+    /// The servers whose answer differs from Bonghwa's.
     differ: Vec<String>,
 }
 
@@ -121,7 +121,7 @@ struct Bench {
     missing: Vec<String>,
 }
 
-/// A server that is asked.
+/// A server that receives the queries.
 enum Server {
     Ours(Bonghwa),
     Peer(MetricStore),
@@ -137,7 +137,7 @@ pub async fn run(options: &Options) -> Result<()> {
 pub async fn measure(options: &Options) -> Result<impl Serialize + use<>> {
     println!("{}; Bonghwa's settings: {}", report::machine(), report::settings());
     let steps = options.requests() / 5;
-    // The oldest first: Prometheus takes no others.
+    // Send the oldest set first, because Prometheus rejects samples that are much older than its newest one.
     let sets = [sets::month(), options.metrics().remote_write, sets::histograms(steps)];
     let steps = i64::try_from(steps)?;
     let runs = options.runs(5);
@@ -179,14 +179,14 @@ impl Bench {
         }
         server.flush().await?;
         server.check(sets).await?;
-        // What it does by itself afterwards should not be in the way.
+        // Wait until the server's background work ends, so that it does not slow the queries down.
         server.settled_memory().await?;
         self.systems.push(name.clone());
         self.ask(&name, Server::Peer(server), steps, runs, Some(ours)).await?;
         Ok(())
     }
 
-    /// Asks all queries; their answers.
+    /// Runs and times all queries on one server, and returns their answers.
     async fn ask(
         &mut self,
         name: &str,
@@ -198,7 +198,7 @@ impl Bench {
         let mut answers = Vec::new();
         for (at, shape) in self.shapes.clone().into_iter().enumerate() {
             let answer = match server.ask(shape, steps).await {
-                // What a peer refuses leaves the others to be asked.
+                // If a peer rejects a query, record the error and continue with the other queries.
                 Err(error) if ours.is_some() => {
                     self.missing.push(format!("{name}, {}: {error:#}", shape.name));
                     answers.push(Value::Null);
@@ -213,7 +213,7 @@ impl Bench {
             );
             let (mut times, before) = (Vec::new(), server.cpu()?);
             let first = Instant::now();
-            // A few runs of a short query say little: a core that wakes up takes as long.
+            // A short query needs many runs, because waking an idle core can take as long as the query.
             while times.len() < runs || (first.elapsed() < LEAST && times.len() < MOST_RUNS) {
                 let began = Instant::now();
                 server.ask(shape, steps).await?;
@@ -277,14 +277,14 @@ impl Server {
             Server::Ours(server) => (server.http(), server.url(path)),
             Server::Peer(server) => (server.http(), server.url(path)),
         };
-        // Neither keeps answers: what is measured is the evaluation.
+        // Results caches are disabled on every server, so that the evaluation itself is measured.
         let answer = http.get(url).query(&parameters).header("cache-control", "no-store").send().await?;
         let (status, text) = (answer.status(), answer.text().await?);
         ensure!(status.is_success(), "{path} answers {status}: {text}");
         Ok(serde_json::from_str::<Value>(&text)?["data"]["result"].take())
     }
 
-    /// CPU seconds so far.
+    /// Returns the CPU seconds that the server has used so far.
     fn cpu(&self) -> Result<f64> {
         let usage = match self {
             Server::Ours(server) => server.usage()?,
@@ -301,8 +301,8 @@ impl Server {
     }
 }
 
-/// Whether two answers have the same series, and as many values. VictoriaMetrics extrapolates rates
-/// otherwise than Prometheus does, so values are not compared.
+/// Returns whether two answers have the same series, with the same number of values. The values are not compared,
+/// because VictoriaMetrics and Prometheus extrapolate rates differently.
 fn same(ours: &Value, theirs: &Value) -> bool {
     let shape = |answer: &Value| -> Vec<(String, usize)> {
         let series = answer.as_array().into_iter().flatten();

@@ -1,4 +1,4 @@
-//! Figures as a person reads them: one aligned table; and as a machine does: JSON.
+//! Reports results as an aligned table for people, and as JSON for programs.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::Options;
 use crate::budgets::Budget;
 
-/// A figure over several runs.
+/// The values of one measurement in several runs, with their median, minimum and maximum.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Spread {
     pub median: f64,
@@ -30,7 +30,7 @@ impl Spread {
         Spread { median, min, max, runs }
     }
 
-    /// Half of the range, as a share of the median.
+    /// Formats half the distance between the minimum and the maximum, as a percentage of the median.
     pub fn width(&self) -> String {
         if self.runs.len() < 2 || self.median == 0.0 {
             return String::new();
@@ -39,7 +39,7 @@ impl Spread {
     }
 }
 
-/// Text columns to the left, figures to the right.
+/// The alignment of a column. Text is left-aligned, and numbers are right-aligned.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Align {
     Left,
@@ -62,7 +62,7 @@ impl Table {
         self.rows.push(cells.into_iter().map(Into::into).collect());
     }
 
-    /// As lines, with two spaces between columns.
+    /// Formats the table as lines of text, with two spaces between columns.
     pub fn render(&self) -> String {
         let width = |column: usize| self.rows.iter().filter_map(|r| r.get(column)).map(|c| c.chars().count()).max();
         let widths: Vec<usize> = (0..self.columns.len()).map(|c| width(c).unwrap_or(0)).collect();
@@ -79,7 +79,7 @@ impl Table {
     }
 }
 
-/// Thousands as k, millions as M.
+/// Formats a number with the suffix `k` for thousands or `M` for millions.
 pub fn rate(value: f64) -> String {
     match value {
         v if v >= 10_000_000.0 => format!("{:.1}M", v / 1e6),
@@ -93,8 +93,8 @@ pub fn mb(bytes: u64) -> f64 {
     bytes as f64 / 1e6
 }
 
-/// What stands beside a figure of ours: the aim with the share that is reached, and whether
-/// the floor is kept.
+/// Returns two table cells that compare a result with its budget. The first shows the aim and the ratio of the result
+/// to the aim. The second shows the floor and whether the result meets it.
 pub fn against(budget: &Budget, figure: f64, show: impl Fn(f64) -> String) -> [String; 2] {
     let aim = format!("{} ({:.2} of it)", show(budget.aim), figure / budget.aim);
     let floor = budget.floor.map_or_else(String::new, |floor| {
@@ -104,7 +104,7 @@ pub fn against(budget: &Budget, figure: f64, show: impl Fn(f64) -> String) -> [S
     [aim, floor]
 }
 
-/// Writes the machine-readable results and says where.
+/// Writes the results to a JSON file, and prints the file's path.
 pub fn write(options: &Options, benchmark: &str, results: &impl Serialize) -> Result<()> {
     let file = match &options.out {
         Some(file) => file.clone(),
@@ -121,13 +121,14 @@ pub fn write(options: &Options, benchmark: &str, results: &impl Serialize) -> Re
     Ok(())
 }
 
-/// Cargo's target directory: this program lies in its `release`.
+/// Returns Cargo's target directory. This program's executable is in the `release` subdirectory of it.
 fn target_dir() -> Result<PathBuf> {
     let program = std::env::current_exe()?;
     Ok(program.ancestors().nth(2).map_or_else(|| PathBuf::from("."), Path::to_path_buf))
 }
 
-/// Processor, cores, kernel, and what fsync writes to: figures of two machines are not compared.
+/// Describes the processor, cores, kernel and the file system that holds the data. Results from different machines are
+/// not comparable.
 pub fn machine() -> String {
     let cpus = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     let model = cpus.lines().find(|l| l.starts_with("model name")).and_then(|l| l.split_once(": ")).map(|(_, m)| m);
@@ -146,7 +147,7 @@ fn output(command: &mut Command) -> String {
     String::from_utf8_lossy(&output).trim().to_owned()
 }
 
-/// Bonghwa's settings in the environment, which are not its defaults.
+/// Lists the environment variables that override Bonghwa's default settings.
 pub fn settings() -> String {
     let keys =
         std::env::vars().filter(|(k, _)| k.starts_with("BONGHWA_") && k != "BONGHWA_CACHE" && k != "BONGHWA_BIN");

@@ -1,5 +1,5 @@
-//! The trivial sender: replays encoded requests over a few connections, each request after
-//! the answer to the one before.
+//! A simple sender that replays encoded requests over a few connections. Each connection waits for a response before it
+//! sends its next request.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,22 +16,22 @@ use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 
-/// Refused for now, a request is sent again after this time.
+/// The pause before a request is retried after status 429 or 503.
 const PAUSE: Duration = Duration::from_millis(20);
-/// No replay takes longer: the benchmark ends by itself.
+/// The time limit for one replay, so that the benchmark cannot hang.
 const DEADLINE: Duration = Duration::from_secs(600);
 
-/// Requests sent so far: the next one's name.
+/// The number of requests sent so far. It is used as the idempotency key of the next request.
 static REQUESTS: AtomicU64 = AtomicU64::new(0);
 
-/// Where requests go, and in which dialect.
+/// The destination of the requests, and their protocol.
 pub struct Target {
     pub port: u16,
     pub path: &'static str,
     pub dialect: Dialect,
 }
 
-/// What the bodies are.
+/// The protocol of the request bodies.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Dialect {
     /// OTLP over HTTP as protobuf, without compression.
@@ -50,9 +50,9 @@ impl Dialect {
     }
 }
 
-/// What a replay took.
+/// The statistics of one replay.
 pub struct Replay {
-    /// Requests that the server asked to send again.
+    /// The number of retries that the server asked for.
     pub repeated: u64,
 }
 
@@ -70,7 +70,7 @@ async fn send_lane(target: &Target, requests: impl Iterator<Item = &Bytes>) -> R
     let driver = tokio::spawn(driver);
     let mut repeated = 0;
     for body in requests {
-        // The same bytes are sent in every run, and each time they are records of their own.
+        // Every run sends the same bytes. A unique idempotency key keeps the server from dropping them as duplicates.
         let name = REQUESTS.fetch_add(1, Ordering::Relaxed).to_string();
         while !send(&mut connection, target, body, &name).await? {
             repeated += 1;
@@ -82,7 +82,7 @@ async fn send_lane(target: &Target, requests: impl Iterator<Item = &Bytes>) -> R
     Ok(repeated)
 }
 
-/// Whether the request was acked; `false` asks to send it again.
+/// Returns whether the request was acked. On `false`, the caller must retry it.
 async fn send(connection: &mut SendRequest<Full<Bytes>>, target: &Target, body: &Bytes, name: &str) -> Result<bool> {
     let mut request = Request::post(target.path).header(header::HOST, "127.0.0.1").header("idempotency-key", name);
     for (name, value) in target.dialect.headers() {

@@ -1,5 +1,5 @@
-//! The peers: found on PATH or in the cache, else installed into the cache. Debian's
-//! packages are unpacked there instead of installed: an installed one would start a service.
+//! Finds the peers on PATH or in the cache, and installs missing ones into the cache. Debian packages are only unpacked
+//! there, because installing them would start a service.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -8,11 +8,11 @@ use anyhow::{Context, Result, bail, ensure};
 use bonghwa_testkit::tools;
 
 const CHDB: &str = "chdb-core==26.9.0";
-/// Debian's is years older.
+/// The version to build from source. Debian's package is years older.
 pub const VICTORIA_METRICS: &str = "1.150.0";
 pub const VICTORIA_LOGS: &str = "1.52.2";
 
-/// A server that Debian packages; package and program have the same name.
+/// Returns the path of a server from a Debian package. The package and the program must have the same name.
 pub fn debian(name: &str) -> Result<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     if let Some(file) = std::env::split_paths(&path).map(|dir| dir.join(name)).find(|f| f.is_file()) {
@@ -36,7 +36,7 @@ pub fn debian_version(name: &str) -> Result<String> {
     }
     let query = Command::new("dpkg-query").args(["--show", "--showformat=${Version}", name]).output()?;
     let version = String::from_utf8(query.stdout)?;
-    // A program on PATH that is no package's.
+    // If the program on PATH belongs to no package, report its path instead of a version.
     Ok(if version.is_empty() { program.display().to_string() } else { version })
 }
 
@@ -62,7 +62,7 @@ fn victoria(product: &str, name: &str, version: &str) -> Result<PathBuf> {
     Ok(program)
 }
 
-/// Python with ClickHouse in it.
+/// Returns the path of a Python interpreter that has the ClickHouse library installed.
 pub fn clickhouse() -> Result<PathBuf> {
     let venv = tools::cache()?.join("bench-venv");
     let (python, stamp) = (venv.join("bin/python"), venv.join("installed"));
@@ -76,7 +76,7 @@ pub fn clickhouse() -> Result<PathBuf> {
     Ok(python)
 }
 
-/// Installs what is missing; says what is there and what cannot be had.
+/// Installs the missing peers. Prints the path of each peer, and fails if any could not be installed.
 pub async fn everything() -> Result<()> {
     let peers = [
         ("prometheus", debian("prometheus")),
@@ -104,7 +104,7 @@ fn unpack(package: &str, dir: &Path) -> Result<()> {
     let download = tempfile::Builder::new().prefix("bonghwa-bench-").tempdir()?;
     let get = || quietly(Command::new("apt-get").args(["download", package]).current_dir(download.path()));
     if get().is_err() {
-        // The lists of packages may be old or not there at all.
+        // The package lists of apt may be outdated or missing.
         quietly(Command::new("apt-get").arg("update"))?;
         get()?;
     }

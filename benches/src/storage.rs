@@ -1,5 +1,5 @@
-//! `bench storage`: bytes per item after a flush, where they are, and memory: idle and at
-//! its peak.
+//! `bench storage` measures the bytes per item after a flush, in total and per column. It also measures idle and peak
+//! memory.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -18,7 +18,7 @@ use crate::process::{self, SERVER};
 use crate::report::{self, Align, Spread, Table, mb};
 use crate::sender::Dialect;
 
-/// One system's bytes of one set.
+/// The storage size of one data set in one system.
 #[derive(Serialize)]
 struct Stored {
     signal: &'static str,
@@ -26,7 +26,7 @@ struct Stored {
     items: u64,
     bytes: u64,
     bytes_per_item: f64,
-    /// What was done before the size was taken.
+    /// Describes the state of the data when it was measured, such as flushed or merged.
     state: &'static str,
     /// Bytes per item of each column and index.
     parts: BTreeMap<String, f64>,
@@ -38,7 +38,7 @@ struct Stored {
 struct Memory {
     system: String,
     idle: Option<f64>,
-    /// At most while the set of a signal was taken in and flushed.
+    /// Peak memory per signal, while its data set was ingested and flushed.
     peaks: BTreeMap<&'static str, Spread>,
 }
 
@@ -49,7 +49,7 @@ struct Bench {
     missing: Vec<String>,
 }
 
-/// Measures everything that the options want, prints the tables and writes the JSON.
+/// Runs the measurements that the options select, prints the tables and writes the JSON.
 pub async fn run(options: &Options) -> Result<()> {
     process::pin_sender()?;
     println!("{}; Bonghwa's settings: {}", report::machine(), report::settings());
@@ -95,7 +95,7 @@ impl Bench {
         Ok(())
     }
 
-    /// The size is that of the last run; the peaks are of all.
+    /// Measures Bonghwa. The storage size comes from the last run, and peak memory is recorded in every run.
     async fn ours(&mut self, set: &Set, runs: usize) -> Result<()> {
         let mut peaks = vec![];
         for n in 1..=runs {
@@ -149,7 +149,7 @@ impl Bench {
         Ok(())
     }
 
-    /// The peak of a system that starts anew for each signal.
+    /// Records the peak memory of a system that is restarted for each signal.
     fn peak(&mut self, system: String, signal: Signal, peak: f64) {
         let peak = (signal.table(), Spread::of([peak]));
         match self.memory.iter_mut().find(|m| m.system == system) {
@@ -219,7 +219,7 @@ impl Bench {
         for (nth, memory) in self.memory.iter().enumerate() {
             let peak =
                 |signal| memory.peaks.get(signal).map_or_else(String::new, |p: &Spread| format!("{:.0}", p.median));
-            // The first is ours.
+            // The first entry is Bonghwa, and only it has a budget.
             let [budget, floor] = memory.idle.filter(|_| nth == 0).map_or_else(Default::default, |idle| {
                 report::against(&budgets::idle_memory(), idle, |v| v.to_string())
             });
@@ -252,7 +252,7 @@ impl Stored {
     }
 }
 
-/// The largest first; what rounds to nothing in one line.
+/// Builds a table of column sizes, largest first. Columns below 0.01 bytes per item are summed in one row.
 fn columns(parts: &BTreeMap<String, f64>) -> Table {
     const SHOWN: f64 = 0.01;
     let mut table = Table::new(&[("column", Align::Left), ("bytes", Align::Right)]);
@@ -266,7 +266,7 @@ fn columns(parts: &BTreeMap<String, f64>) -> Table {
     table
 }
 
-/// The sizes in what `bonghwa block inspect` prints.
+/// The size fields in the output of `bonghwa block inspect`.
 #[derive(Deserialize)]
 struct Inspection {
     columns: Vec<Column>,

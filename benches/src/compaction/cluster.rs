@@ -1,5 +1,5 @@
-//! What a compaction needs of a cluster, in this process: a catalog without a log under it,
-//! and an object store in a directory.
+//! A minimal in-process cluster for compaction. It has a catalog without a replicated log, and a directory as the
+//! object store.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,7 +39,7 @@ impl MetaClient for Meta {
         let applied = state.apply(&command);
         if let Some(change) = applied.change {
             let kind = Some(v1::event::Kind::Change(change));
-            // Nobody may be watching yet.
+            // Sending fails if there is no subscriber yet, which is harmless.
             let _ = self.events.send(v1::Event { version: applied.result.version, kind });
         }
         Ok(applied.result)
@@ -60,7 +60,7 @@ impl MetaClient for Meta {
     }
 }
 
-/// There are no tails here.
+/// A directory without ingesters. The benchmark's queries read only blocks.
 struct Nobody;
 
 impl Directory for Nobody {
@@ -73,7 +73,7 @@ impl Directory for Nobody {
     }
 }
 
-/// Catalog, store and compactor of one set.
+/// The catalog, object store and compactor for one data set.
 pub struct Cluster {
     meta: Arc<Meta>,
     view: Arc<ClusterView>,
@@ -125,7 +125,7 @@ impl Cluster {
         compactor.map_err(anyhow::Error::msg)
     }
 
-    /// An engine that sees the blocks that there are now, and no tails.
+    /// Returns a query engine that reads the current blocks, and no unflushed data.
     pub fn engine(&self) -> Arc<Engine> {
         let blocks = self.view.current().blocks().map(|block| (**block).clone()).collect();
         let catalog = Catalog::from_snapshot(&v1::Snapshot { version: 1, blocks, ..Default::default() });
@@ -133,13 +133,13 @@ impl Cluster {
         Arc::new(Engine::new(ClusterView::fixed(catalog), Arc::new(Nobody), self.store.clone(), options))
     }
 
-    /// Objects in the store, and their bytes.
+    /// Returns the number of objects in the store and their total size in bytes.
     pub async fn stored(&self) -> Result<(usize, u64)> {
         let objects: Vec<ObjectMeta> = self.store.list(None).try_collect().await?;
         Ok((objects.len(), objects.iter().map(|object| object.size).sum()))
     }
 
-    /// Log records, spans or samples that the catalog counts, and row groups.
+    /// Returns the number of items (log records, spans or samples) and of row groups, according to the catalog.
     pub fn counted(&self) -> (u64, usize) {
         let catalog = self.view.current();
         let rows: Vec<_> = catalog.blocks().flat_map(|block| &block.tenants).collect();
@@ -147,7 +147,7 @@ impl Cluster {
     }
 }
 
-/// A tenant by its name.
+/// Converts a name to a tenant id.
 pub fn tenant(name: &str) -> Result<TenantId> {
     TenantId::new(name).with_context(|| format!("tenant {name}"))
 }

@@ -1,4 +1,4 @@
-//! ClickHouse as a library: inserts the records of a set, given as NDJSON, into MergeTree.
+//! Runs ClickHouse as a library, and inserts the records of a set from NDJSON into a MergeTree table.
 
 use std::fs::File;
 use std::io::{BufWriter, Write as _};
@@ -28,13 +28,14 @@ pub const DURABILITY: Durability =
 const SCRIPT: &str = include_str!("clickhouse.py");
 const DEADLINE: Duration = Duration::from_secs(300);
 
-/// How the table is made.
+/// The schema of the ClickHouse table.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Schema {
-    /// All that the records hold: a column for each attribute, ids as bytes, no skip index.
+    /// Stores all fields of the records. Each attribute has a column, ids are stored as bytes, and there is no skip
+    /// index.
     Lean,
-    /// The table and skip indexes that the OpenTelemetry Collector's exporter makes. It drops
-    /// the observed time.
+    /// The table and skip indexes that the OpenTelemetry Collector's exporter creates. This schema does not store the
+    /// observed time.
     Exporter,
 }
 
@@ -49,24 +50,24 @@ impl Schema {
     }
 }
 
-/// What an insert cost. Written by the script.
+/// The cost of one insert, as `clickhouse.py` reports it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Inserted {
     pub version: String,
     pub rows: u64,
-    /// Seconds.
+    /// CPU time, in seconds.
     pub cpu: f64,
-    /// Seconds.
+    /// Wall-clock time, in seconds.
     pub wall: f64,
-    /// Resident memory at most, bytes.
+    /// Peak resident memory, in bytes.
     pub peak: u64,
-    /// Once merged: data, marks and skip indexes.
+    /// The size of the data, marks and skip indexes after the merge.
     pub bytes: u64,
-    /// The skip indexes among them.
+    /// The part of `bytes` that the skip indexes use.
     pub index_bytes: u64,
 }
 
-/// A set as NDJSON, in a directory of its own.
+/// A data set, written as an NDJSON file in its own temporary directory.
 pub struct Input {
     dir: TempDir,
     signal: Signal,
@@ -92,7 +93,7 @@ impl Input {
         Ok(Input { dir, signal: set.signal, items: set.items(), bytes })
     }
 
-    /// Inserts into a fresh table. `merge` merges it into one part afterwards.
+    /// Inserts the records into a new table. If `merge` is true, the table is then merged into one part.
     pub async fn insert(&self, schema: Schema, merge: bool, cores: &'static str) -> Result<Inserted> {
         let run = tempfile::Builder::new().prefix("bonghwa-bench-").tempdir()?;
         let result = run.path().join("result.json");
@@ -167,7 +168,7 @@ fn rows(signal: Signal, request: &[u8]) -> Result<Vec<Value>> {
     })
 }
 
-/// A decimal Unix time, which ClickHouse reads faster than a date.
+/// Formats a time as decimal Unix seconds, which ClickHouse parses faster than a date.
 fn seconds(nanos: u64) -> String {
     format!("{}.{:09}", nanos / 1_000_000_000, nanos % 1_000_000_000)
 }
@@ -177,7 +178,7 @@ fn attributes(pairs: Vec<KeyValue>) -> Map<String, Value> {
     pairs.into_iter().map(|mut pair| (std::mem::take(&mut pair.key).replace('.', "_"), value(pair))).collect()
 }
 
-/// The kinds of values that the sets have.
+/// Converts a value to JSON. The data sets contain only strings and integers.
 fn json(value: Any) -> Value {
     match value {
         Any::StringValue(text) => text.into(),

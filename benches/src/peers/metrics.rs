@@ -1,4 +1,4 @@
-//! Prometheus and VictoriaMetrics: remote write in, files out.
+//! Runs Prometheus or VictoriaMetrics, sends it samples by remote write, and measures its files.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ use crate::setup;
 const START: Duration = Duration::from_secs(60);
 const MERGE: Duration = Duration::from_secs(120);
 
-/// Which one.
+/// The metrics server to compare with.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Kind {
     Prometheus,
@@ -86,7 +86,7 @@ impl Kind {
         })
     }
 
-    /// The counter of samples taken in.
+    /// Returns the name of the server's counter of ingested samples.
     fn counter(self) -> &'static str {
         match self {
             Kind::Prometheus => "prometheus_tsdb_head_samples_appended_total",
@@ -95,10 +95,10 @@ impl Kind {
     }
 }
 
-/// A running one.
+/// A running Prometheus or VictoriaMetrics server.
 pub struct MetricStore {
     kind: Kind,
-    // Declared first: the process ends before its directory goes.
+    // Fields are dropped in order. This one comes before `dir`, so the process ends before its directory is deleted.
     process: Process,
     dir: TempDir,
     http: reqwest::Client,
@@ -125,7 +125,7 @@ impl MetricStore {
         self.process.usage()
     }
 
-    /// Memory of the server that has nothing to do.
+    /// Waits until the memory use of the idle server is stable, and returns it in bytes.
     pub async fn settled_memory(&self) -> Result<u64> {
         self.process.settled_memory(START).await
     }
@@ -135,7 +135,7 @@ impl MetricStore {
         replay(&target, set).await
     }
 
-    /// Writes to disk what it can be asked to write. Prometheus writes blocks hours later.
+    /// Makes VictoriaMetrics write its data to disk. Does nothing for Prometheus, which writes blocks hours later.
     pub async fn flush(&self) -> Result<()> {
         if self.kind == Kind::VictoriaMetrics {
             // `internal/force_flush` leaves parts in memory; a snapshot writes them.
@@ -144,19 +144,19 @@ impl MetricStore {
         Ok(())
     }
 
-    /// Fails unless it counts every sample of the sets.
+    /// Fails unless the server has counted every sample of the sets.
     pub async fn check(&self, sets: &[Set]) -> Result<()> {
         let (counted, sent) = (self.metric(self.kind.counter()).await?, sets.iter().map(Set::items).sum::<u64>());
         ensure!(counted == sent as f64, "{sent} samples were sent, {counted} counted");
         Ok(())
     }
 
-    /// Bytes of the data and its index in their final form.
+    /// Returns the size of the data and its index after compaction, in bytes.
     pub async fn compacted_bytes(&self) -> Result<u64> {
         let data = self.dir.path().join("data");
         match self.kind {
             Kind::Prometheus => {
-                // A snapshot is the head written as a block.
+                // A snapshot makes Prometheus write its head as a block.
                 let url = self.url("api/v1/admin/tsdb/snapshot");
                 let answer = self.http.post(url).send().await?.error_for_status()?;
                 answer.bytes().await?;
@@ -164,7 +164,7 @@ impl MetricStore {
             }
             Kind::VictoriaMetrics => {
                 self.flush().await?;
-                // Its hard links would be counted twice.
+                // Delete the snapshots, because their hard links would make files count twice.
                 self.get("snapshot/delete_all").await?;
                 self.get("internal/force_merge").await?;
                 self.settled_size(&data.join("data")).await
@@ -172,7 +172,7 @@ impl MetricStore {
         }
     }
 
-    /// The size of a directory once merges have ended and it no longer moves.
+    /// Waits until merges have ended and the directory's size is stable, and returns that size.
     async fn settled_size(&self, dir: &Path) -> Result<u64> {
         let mut seconds = tokio::time::interval(Duration::from_secs(1));
         let mut looks = vec![];
@@ -188,7 +188,7 @@ impl MetricStore {
         bail!("{} still merges after {MERGE:?}", self.kind.name())
     }
 
-    /// A metric of its own, summed over its labels.
+    /// Reads one of the server's own metrics, and returns the sum of all its series.
     async fn metric(&self, name: &str) -> Result<f64> {
         let text = self.get("metrics").await?;
         let mut values = text.lines().filter_map(|line| line.strip_prefix(name)?.rsplit_once(' ')).peekable();
@@ -200,12 +200,12 @@ impl MetricStore {
         Ok(self.http.get(self.url(path)).send().await?.error_for_status()?.text().await?)
     }
 
-    /// The client of its API.
+    /// Returns the HTTP client for the server's API.
     pub fn http(&self) -> &reqwest::Client {
         &self.http
     }
 
-    /// The address of a path of its API.
+    /// Returns the full URL for an API path.
     pub fn url(&self, path: &str) -> String {
         format!("http://127.0.0.1:{}/{path}", self.port)
     }

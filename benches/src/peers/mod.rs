@@ -1,18 +1,18 @@
-//! The peers, each with the settings that are best for it and still its own.
+//! The peers: the systems that Bonghwa is compared with. Each runs with the best settings that it normally offers.
 
 pub mod clickhouse;
 pub mod metrics;
 
 use serde::Serialize;
 
-/// What an acknowledgement promises.
+/// The durability that a system guarantees when it acks a write.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Durability {
     /// Whether acked data survives a power cut.
     pub fsynced: bool,
-    /// In words.
+    /// A description of the guarantee, for the result table.
     pub what: &'static str,
 }
 
-/// Bonghwa's, which the others are held against.
+/// Bonghwa's durability, which the peers are compared with.
 pub const OURS: Durability = Durability { fsynced: true, what: "fsynced in the replicated log" };

@@ -22,7 +22,7 @@ pub const LOGS: Data = Data {
     scans: SCANS,
 };
 
-/// The lean schema of the other benchmarks, with an index for each searched column.
+/// ClickHouse's table: the `Lean` schema of the other benchmarks, plus an index for each searched column.
 const TABLE: &str = "(
     time DateTime64(9) CODEC(Delta, ZSTD(1)),
     observed_time DateTime64(9) CODEC(Delta, ZSTD(1)),
@@ -55,7 +55,8 @@ const ALL_LINES: Shape = Shape {
     logsql: "* | stats count() n",
 };
 
-/// Each finds three lines, so no server can stop early. The peers do not have to sort them.
+/// Each of these queries matches only three lines, so no server can stop early. The peers do not have to sort the
+/// lines.
 const NEEDLES: &[Shape] = &[
     Shape {
         name: "whole word",
@@ -186,7 +187,7 @@ fn rows(request: &ExportLogsServiceRequest) -> Vec<u8> {
     out
 }
 
-/// Asks Bonghwa. In a query, `$all` is [`ALL`], and `$range` is the length of the time range.
+/// Runs a query on Bonghwa. In the query, `$all` stands for [`ALL`], and `$range` for the length of the time range.
 pub async fn ask(server: &Bonghwa, shape: &Shape, end: u64) -> Result<Vec<String>> {
     let nanos = |seconds: u64| seconds * 1_000_000_000;
     let path = match shape.returns {

@@ -1,8 +1,9 @@
-//! `bench logs` and `bench traces`: searches and counts over 20 million records, beside ClickHouse and VictoriaLogs.
+//! `bench logs` and `bench traces` measure searches and counts over 20 million records, and compare Bonghwa with
+//! ClickHouse and VictoriaLogs.
 //!
 //! One server runs at a time. It is restarted before each query, and its files are evicted from the page cache. The
-//! first answer gives the cold time, and the median of the next answers gives the warm time. The needles are also
-//! measured on a fresh server with a tenth of the records.
+//! first answer gives the cold time, and the median of the next answers gives the warm time. Searches for rare values
+//! (needles) are also measured on a fresh server with a tenth of the records.
 
 pub mod logs;
 mod servers;
@@ -26,7 +27,7 @@ use crate::{Options, process};
 const PER_REQUEST: usize = 1_000;
 /// How many requests are generated together. ClickHouse gets them in one `INSERT`.
 const BATCH: usize = 100;
-/// A cold query is repeated this often, or until its runs have taken `COLD_MS` together.
+/// A cold query runs this many times, but stops earlier once its runs have taken `COLD_MS` in total.
 const COLD_RUNS: usize = 5;
 const COLD_MS: f64 = 600.0;
 /// A warm query is repeated for this long, unless `--runs` is given.
@@ -41,7 +42,7 @@ pub struct Data {
     unit: &'static str,
     /// The columns and the engine of ClickHouse's table.
     table: &'static str,
-    /// Generates ClickHouse's rows if the argument is true, and otherwise OTLP.
+    /// Generates the requests: as ClickHouse rows if the argument is true, and otherwise as OTLP.
     requests: fn(bool) -> Requests,
     /// The numbers in the answer of this query add up to the number of records.
     count: Shape,
@@ -61,18 +62,19 @@ pub enum Returns {
     Trace,
     /// At most 20 traces.
     Traces,
-    /// A value for each minute. It is multiplied by this number and rounded.
+    /// One value per minute. Each value is multiplied by this factor and rounded before answers are compared.
     Steps(f64),
 }
 
 pub struct Shape {
     pub name: &'static str,
     pub returns: Returns,
-    /// LogQL, TraceQL or a trace id.
+    /// The query for Bonghwa: LogQL, TraceQL or a trace id.
     pub own: &'static str,
-    /// It has no time filter, which would match all rows and only slow ClickHouse down. The first column is compared.
+    /// The query for ClickHouse. It has no time filter, because the filter would match all rows and only slow
+    /// ClickHouse down. Only the first result column is compared.
     pub sql: &'static str,
-    /// Only for logs. Counts are named `n`.
+    /// The query for VictoriaLogs, used only for logs. It must name its count column `n`.
     pub logsql: &'static str,
 }
 
@@ -81,9 +83,9 @@ pub struct Shape {
 struct Measured {
     system: String,
     records: usize,
-    /// Ingest, flush and merge.
+    /// The total CPU time of ingest, flush and merge.
     cpu_seconds: f64,
-    /// Until the end of the merge, in bytes.
+    /// Peak memory from the server's start to the end of the merge, in bytes.
     peak_memory: u64,
     stored_bytes: u64,
     queries: BTreeMap<&'static str, Timed>,

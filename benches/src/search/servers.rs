@@ -1,4 +1,4 @@
-//! The three servers behind one interface.
+//! A common interface for Bonghwa, ClickHouse and VictoriaLogs.
 
 use std::path::PathBuf;
 use std::time::Duration;

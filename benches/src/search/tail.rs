@@ -1,4 +1,4 @@
-//! The time from a line's ack to its arrival on the WebSocket of live tail, under load.
+//! Measures the delay of live tail under load: the time from the ack of a line to its arrival on the WebSocket.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
@@ -20,13 +20,13 @@ use super::logs::{ALL, LOGS};
 use super::servers::Server;
 use crate::bonghwa::Bonghwa;
 
-/// About 10 MB/s. Each request has one marked line.
+/// This rate gives about 10 MB/s. Each request has one line that starts with `MARK`.
 const REQUESTS_PER_SECOND: u32 = 54;
 const MARK: &str = "marked line ";
-/// A line counts as lost if it has not arrived this long after the load should end.
+/// A line counts as lost if it has not arrived this long after the planned end of the load.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// A line that arrives before its ack has no delay.
+/// The measured delays. If a line arrives before its ack, its delay counts as zero.
 #[derive(Serialize)]
 pub struct Delays {
     mb_per_second: f64,

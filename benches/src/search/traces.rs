@@ -162,7 +162,7 @@ fn value(out: &mut Vec<u8>, pair: &KeyValue) {
     }
 }
 
-/// Asks Bonghwa. A trace is looked up without a time range.
+/// Runs a query on Bonghwa. A lookup by trace id has no time range.
 pub async fn ask(server: &Bonghwa, shape: &Shape, end: u64) -> Result<Vec<String>> {
     let (path, lists) = match shape.returns {
         Trace => (format!("traces/{}", shape.own), &["resourceSpans", "scopeSpans", "spans"][..]),

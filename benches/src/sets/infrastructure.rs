@@ -1,4 +1,4 @@
-//! Who sends: 8 services with 12 pods each, and the resource that a pod describes itself with.
+//! The simulated senders: 8 services with 12 pods each, and the OTLP resource of each pod.
 
 use bonghwa_testkit::generate::{attribute, text};
 use opentelemetry_proto::tonic::common::v1::InstrumentationScope;
@@ -12,12 +12,12 @@ pub const PODS: usize = SERVICES.len() * PODS_PER_SERVICE;
 pub const NAMESPACE: &str = "shop";
 const NODES: usize = 6;
 
-/// Pods are numbered service by service.
+/// Returns the service of a pod. The pods of one service have consecutive numbers.
 pub fn service(pod: usize) -> &'static str {
     SERVICES[pod / PODS_PER_SERVICE % SERVICES.len()]
 }
 
-/// As a Deployment names its pods.
+/// Returns a pod name in the style of a Kubernetes Deployment.
 pub fn pod_name(pod: usize) -> String {
     format!("{}-{:05x}", service(pod), pod.wrapping_mul(0x9E37) & 0xF_FFFF)
 }

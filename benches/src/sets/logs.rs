@@ -1,4 +1,5 @@
-//! Log records: 8 templates with numbers, a severity, two attributes, random ids.
+//! Generates log records. Each has a body from one of 8 templates with random numbers, a severity, two attributes and
+//! random ids.
 
 use bonghwa_testkit::generate::{attribute, text};
 use bonghwa_testkit::{Signal, seed};
@@ -11,12 +12,12 @@ use rand::rngs::StdRng;
 use super::infrastructure::{PODS, resource, scope};
 use super::{BASE_TIME, LANES, SEED, Set};
 
-/// A Collector's batch holds what several pods of a node wrote.
+/// Like a batch from an OpenTelemetry Collector, each request holds the logs of several pods.
 const PODS_PER_REQUEST: usize = 8;
 const RECORDS_PER_POD: usize = 125;
 /// Log records in each request.
 const LINES_PER_REQUEST: usize = PODS_PER_REQUEST * RECORDS_PER_POD;
-/// On average 4,000 records a second.
+/// The largest time gap between two records. It gives 4,000 records per second on average.
 const MAX_STEP_NS: u64 = 500_000;
 const ADDRESSES: u32 = 2_048;
 const ROUTES: [&str; 16] = [
@@ -46,8 +47,8 @@ pub fn logs(requests: usize) -> Set {
     Set { signal: Signal::Logs, items_per_request: LINES_PER_REQUEST as u64, requests, lanes: LANES }
 }
 
-/// The requests of [`logs`] without an end. Every tenth record has a JSON body with a random order id, and a random
-/// attribute `payment.id`. Three records among the first 100,000 share the ids that the benchmark searches for.
+/// Like [`logs`], but endless. Every tenth record has a JSON body with a random order id, and a random attribute
+/// `payment.id`. Three records among the first 100,000 share the ids that the benchmark searches for.
 pub fn searchable_logs() -> impl Iterator<Item = ExportLogsServiceRequest> {
     let (mut rng, mut orders, mut time) = (seed::rng(SEED, 1), seed::rng(SEED, 100), BASE_TIME);
     (0..).map(move |number| {

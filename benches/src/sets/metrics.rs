@@ -1,6 +1,6 @@
-//! Metric points: 20,000 series, one point each every 15 s with up to 30 ms of jitter. Two
-//! fifths of the series are counters, two fifths integer gauges, one fifth noisy decimals.
-//! The same samples come as OTLP and as Prometheus remote write.
+//! Generates metric points for 20,000 series. Each series gets a point every 15 s, with up to 30 ms of jitter. Two
+//! fifths of the series are counters, two fifths are integer gauges, and one fifth are noisy decimal gauges. The same
+//! samples are encoded as OTLP and as Prometheus remote write.
 
 use bonghwa_testkit::generate::{attribute, text};
 use bonghwa_testkit::{Signal, seed};
@@ -20,7 +20,7 @@ use remote_write::{Sample, TimeSeries};
 pub(super) const PODS_PER_REQUEST: usize = 20;
 const PODS: usize = PODS_PER_REQUEST * LANES;
 const LAYERS: [&str; 4] = ["http", "rpc", "db", "cache"];
-/// By kind: see [`Kind::of`].
+/// The position in this list decides the kind of the metric: see [`Kind::of`].
 const MEASURES: [&str; 5] = ["requests", "bytes", "queue.length", "connections", "utilization"];
 const METRICS_PER_POD: usize = LAYERS.len() * MEASURES.len();
 pub(super) const OPERATIONS: [&str; 5] = ["get", "list", "create", "update", "delete"];
@@ -32,7 +32,7 @@ const JITTER_MS: u64 = 30;
 pub(super) const MS: u64 = 1_000_000;
 const CUMULATIVE: i32 = 2;
 
-/// The same samples for different receivers.
+/// The same samples, encoded in two protocols.
 pub struct Dialects {
     /// OTLP.
     pub otlp: Set,
@@ -72,7 +72,7 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    /// By the place of a series in its pod.
+    /// Returns the kind of a series, which depends on its position among the series of its pod.
     pub(super) fn of_series(series: usize) -> Kind {
         Kind::of(series % SERIES_PER_POD / OPERATIONS.len())
     }
@@ -86,7 +86,7 @@ impl Kind {
     }
 }
 
-/// The current point of a series; hundredths keep decimals exact.
+/// The current point of a series. The value is stored in hundredths, so that decimals stay exact.
 #[derive(Clone, Default)]
 pub(super) struct Point {
     time_ms: u64,
@@ -151,7 +151,7 @@ fn as_otlp(first_pod: usize, points: &[Point]) -> Bytes {
     ExportMetricsServiceRequest { resource_metrics }.encode_to_vec().into()
 }
 
-/// `name` is a pod's, by its number.
+/// Encodes points as a remote write request. `name` returns the name of a pod for its number.
 pub(super) fn as_remote_write(first_pod: usize, points: &[Point], name: impl Fn(usize) -> String) -> Bytes {
     let series = |(nth, point): (usize, &Point)| {
         let pod = first_pod + nth / SERIES_PER_POD;
@@ -163,14 +163,14 @@ pub(super) fn as_remote_write(first_pod: usize, points: &[Point], name: impl Fn(
     remote_write::request(points.iter().enumerate().map(series).collect())
 }
 
-/// The part of Prometheus's `remote.proto` that samples need.
+/// The messages of Prometheus's `remote.proto` that are needed to send samples.
 pub(super) mod remote_write {
     use bytes::Bytes;
     use prost::Message as _;
 
     use super::super::infrastructure::{self, NAMESPACE};
 
-    /// A body as the protocol wants it.
+    /// Encodes and compresses the body of a remote write request.
     pub fn request(timeseries: Vec<TimeSeries>) -> Bytes {
         let mut compressed = snap::raw::Encoder::new();
         match compressed.compress_vec(&WriteRequest { timeseries }.encode_to_vec()) {

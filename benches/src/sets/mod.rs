@@ -14,30 +14,30 @@ pub use metrics::{Dialects, metrics};
 pub use series::{DAYS, churning, histograms, month};
 pub use spans::{searchable_spans, spans};
 
-/// Seed of all sets: runs on one machine and on another send the same bytes.
+/// The seed of all sets. It is fixed, so that every run on every machine sends the same bytes.
 pub const SEED: u64 = 7;
 
 /// Most sets are replayed over this many connections at once. The metrics sets rely on it: every
 /// series stays on one connection, so that its samples arrive in order.
 pub const LANES: usize = 10;
 
-/// Time of the first record, Unix nanoseconds: 2026-01-01, which no server takes for the future.
+/// The time of the first record, in Unix nanoseconds. It is 2026-01-01, so no server rejects it as a future time.
 pub const BASE_TIME: u64 = 1_767_225_600_000_000_000;
 
 /// Requests with the same number of items each.
 pub struct Set {
-    /// What they carry.
+    /// The signal that the requests carry.
     pub signal: Signal,
     /// Log records, spans or points in each request.
     pub items_per_request: u64,
-    /// Bodies.
+    /// The encoded request bodies.
     pub requests: Vec<Bytes>,
-    /// Over how many connections they are replayed: request `i` over connection `i % lanes`.
+    /// The number of connections used for the replay. Request `i` is sent over connection `i % lanes`.
     pub lanes: usize,
 }
 
 impl Set {
-    /// Log records, spans or points.
+    /// Returns the total number of log records, spans or points.
     pub fn items(&self) -> u64 {
         self.items_per_request * self.requests.len() as u64
     }

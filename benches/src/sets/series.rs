@@ -1,4 +1,4 @@
-//! More series by remote write: many that come and go, classic histograms, a month of a few.
+//! Generates more remote write sets: many series with churn, classic histograms, and one month of a few series.
 
 use bonghwa_testkit::{Signal, seed};
 use rand::Rng as _;
@@ -10,9 +10,9 @@ use super::metrics::{
 };
 use super::{BASE_TIME, LANES, SEED, Set};
 
-/// Upper bounds of histograms, seconds.
+/// The upper bounds of the histogram buckets, in seconds.
 const BOUNDS: [&str; 12] = ["0.005", "0.01", "0.025", "0.05", "0.1", "0.25", "0.5", "1", "2.5", "5", "10", "+Inf"];
-/// Days of [`month`], which end where the other sets begin.
+/// The number of days that [`month`] covers. They end at the time when the other sets begin.
 pub const DAYS: i64 = 30;
 const MONTH_STEP_MS: i64 = 300_000;
 
@@ -20,8 +20,8 @@ fn set(items_per_request: usize, requests: Vec<bytes::Bytes>) -> Set {
     Set { signal: Signal::Metrics, items_per_request: items_per_request as u64, requests, lanes: LANES }
 }
 
-/// A sample every 15 s of so many series at any time, a multiple of 20,000. Each pod is replaced once by one of
-/// another name, with its 100 series; they go evenly over the time.
+/// Generates a sample every 15 s for `series` active series. `series` must be a multiple of 20,000. Each pod is
+/// replaced once by a pod with a new name, which replaces its 100 series. The replacements are spread evenly over time.
 pub fn churning(series: usize, steps: usize) -> Set {
     let pods = series / SERIES_PER_POD;
     let mut rng = seed::rng(SEED, 4);
@@ -44,7 +44,7 @@ pub fn churning(series: usize, steps: usize) -> Set {
     set(POINTS_PER_REQUEST, requests)
 }
 
-/// `http_duration_seconds_bucket` of 20 pods by operation, 1,200 series, a sample every 15 s.
+/// Generates 1,200 series of `http_duration_seconds_bucket`, for 20 pods and each operation, with a sample every 15 s.
 pub fn histograms(steps: usize) -> Set {
     let mut rng = seed::rng(SEED, 5);
     let pods = 2 * LANES;
@@ -77,8 +77,9 @@ pub fn histograms(steps: usize) -> Set {
     set(2 * OPERATIONS.len() * BOUNDS.len(), requests)
 }
 
-/// `month_requests`: 100 counters, a sample every five minutes of the [`DAYS`] before all other sets. A request has
-/// an hour of all of them: Prometheus takes nothing that is older than that beside what it has.
+/// Generates 100 counters named `month_requests`, with a sample every five minutes. They cover the [`DAYS`] days before
+/// all other sets. Each request holds one hour of all counters, because Prometheus rejects samples that are more than
+/// an hour older than its newest sample.
 pub fn month() -> Set {
     const SAMPLES: usize = 12;
     let mut rng = seed::rng(SEED, 6);

@@ -1,4 +1,4 @@
-//! Spans: traces of 8 over the 8 services, 5 attributes each, random ids.
+//! Generates spans. Each trace has 8 spans, one per service. Each span has 5 attributes and random ids.
 
 use bonghwa_testkit::generate::{any, attribute, text};
 use bonghwa_testkit::{Signal, seed};
@@ -14,7 +14,7 @@ use super::{BASE_TIME, LANES, SEED, Set};
 
 const SPANS_PER_TRACE: usize = SERVICES.len();
 const TRACES_PER_REQUEST: usize = 125;
-/// On average 500 traces a second.
+/// The largest time gap between two traces. It gives 500 traces per second on average.
 const MAX_STEP_NS: u64 = 4_000_000;
 const HOP_NS: u64 = 1_000_000;
 const MAX_DURATION_NS: u64 = 1_000_000_000;
@@ -39,8 +39,8 @@ pub fn spans(requests: usize) -> Set {
     }
 }
 
-/// Like [`spans`], but endless, and with things to find. One span in a hundred has an `order.id`, which is too rare to get
-/// a column. One early trace has a known id and a known user.
+/// Like [`spans`], but endless, and with values to search for. One span in a hundred has an `order.id`, which is too
+/// rare to get its own column. One early trace has a known id and a known user.
 pub fn searchable_spans() -> impl Iterator<Item = ExportTraceServiceRequest> {
     let (mut rng, mut time) = (seed::rng(SEED, 2), BASE_TIME);
     (0..).map(move |number| {
@@ -57,7 +57,7 @@ pub fn searchable_spans() -> impl Iterator<Item = ExportTraceServiceRequest> {
     })
 }
 
-/// The spans of 125 traces, sorted by pod as a Collector's batch is.
+/// Builds a request with the spans of 125 traces, grouped by pod like a batch from an OpenTelemetry Collector.
 fn request(rng: &mut StdRng, time: &mut u64) -> ExportTraceServiceRequest {
     let mut by_pod: Vec<Vec<Span>> = (0..PODS).map(|_| Vec::new()).collect();
     for _ in 0..TRACES_PER_REQUEST {
