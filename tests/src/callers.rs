@@ -1,4 +1,4 @@
-//! A server that asks for credentials, and callers of every kind.
+//! A server that requires credentials, and test callers with different rights.
 
 use std::fs;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,24 +9,24 @@ use reqwest::{Method, RequestBuilder, Response};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-/// Requests written so far: the next one's name.
+/// Counts the write requests so far. The count is the idempotency key of the next request.
 static WRITES: AtomicU64 = AtomicU64::new(0);
 
-/// Somebody who sends requests, and what the file of callers allows.
+/// A client that sends requests, with the permissions that the auth file gives it.
 pub struct Caller {
-    /// As tables show it.
+    /// The caller's name in the result tables.
     pub name: &'static str,
-    /// What it sends as `Authorization`.
+    /// The value of the caller's `Authorization` header.
     pub authorization: Option<&'static str>,
-    /// Whether the file knows it.
+    /// Whether the auth file lists this caller.
     pub known: bool,
-    /// The tenants that the file lists; `*` is all.
+    /// The tenants that the auth file allows for this caller. `*` means all tenants.
     pub tenants: &'static [&'static str],
-    /// The rights that the file lists.
+    /// The rights that the auth file gives this caller.
     pub rights: &'static [&'static str],
 }
 
-/// Callers of every kind.
+/// All test callers, with and without valid credentials.
 pub const CALLERS: &[Caller] = &[
     Caller { name: "none", authorization: None, known: false, tenants: &[], rights: &[] },
     Caller { name: "wrong token", authorization: Some("Bearer wrong"), known: false, tenants: &[], rights: &[] },
@@ -46,7 +46,7 @@ pub const READER_A: Caller = Caller {
     rights: &["read"],
 };
 
-/// May write tenant a; known by user name and password (`writer:test`).
+/// May write to tenant a. Authenticates with a user name and a password (`writer:test`).
 pub const WRITER_A: Caller = Caller {
     name: "writer of a",
     authorization: Some("Basic d3JpdGVyOnRlc3Q="),
@@ -55,7 +55,7 @@ pub const WRITER_A: Caller = Caller {
     rights: &["write"],
 };
 
-/// May operate, and neither read nor write.
+/// May use the admin endpoints, but may not read or write telemetry.
 pub const ADMIN: Caller =
     Caller { name: "admin", authorization: Some("Bearer hush-admin"), known: true, tenants: &[], rights: &["admin"] };
 
@@ -77,7 +77,7 @@ pub const ALL: Caller = Caller {
     rights: &["read", "write", "alerts"],
 };
 
-/// What the file says of [`CALLERS`].
+/// The content of the auth file for [`CALLERS`].
 pub const FILE: &str = "callers:
   - { name: reader-a, token: hush-reader-of-a, tenants: [a], rights: [read] }
   - name: writer-a
@@ -91,7 +91,7 @@ pub const FILE: &str = "callers:
 ";
 
 impl Caller {
-    /// The headers that it sends, naming these tenants.
+    /// Returns the headers of a request from this caller for these tenants.
     pub fn headers<'a>(&self, tenants: Option<&'a str>) -> Vec<(&'static str, &'a str)> {
         let authorization = self.authorization.map(|value| ("authorization", value));
         authorization.into_iter().chain(tenants.map(|tenants| ("x-scope-orgid", tenants))).collect()
@@ -116,32 +116,32 @@ impl Guarded {
         Ok(Guarded { server: Server::start_with(Store::Local, &auth).await?, dir })
     }
 
-    /// Puts another version in the place of the file.
+    /// Replaces the auth file atomically with this text.
     pub fn rewrite(&self, text: &str) -> Result<()> {
         let (new, file) = (self.dir.path().join("auth.yaml.new"), self.dir.path().join("auth.yaml"));
         fs::write(&new, text)?;
         Ok(fs::rename(new, file)?)
     }
 
-    /// A request of a caller to the API port, naming these tenants.
+    /// Builds a request from a caller to the API port, for these tenants.
     pub fn request(&self, caller: &Caller, tenants: Option<&str>, method: Method, path: &str) -> RequestBuilder {
         with_headers(self.server.http().request(method, self.server.url(path)), &caller.headers(tenants))
     }
 
-    /// What a caller is answered to a query.
+    /// Sends a SQL query as this caller, and returns the response.
     pub async fn sql(&self, caller: &Caller, tenants: Option<&str>, query: &str) -> Result<Response> {
         let request = self.request(caller, tenants, Method::POST, "/api/v1/sql");
         Ok(request.json(&json!({ "query": query })).send().await?)
     }
 
-    /// The rows of a query that must succeed.
+    /// Returns the rows of a SQL query, which must succeed.
     pub async fn rows(&self, caller: &Caller, tenants: Option<&str>, query: &str) -> Result<Vec<Value>> {
         let answer = self.sql(caller, tenants, query).await?;
         ensure!(answer.status() == 200, "{} as {tenants:?}: {query}: {}", caller.name, answer.text().await?);
         Ok(answer.json().await?)
     }
 
-    /// Writes a log record and a span, whose text is `of-TENANT`, with an attribute that only this tenant has.
+    /// Writes a log record and a span with the text `of-TENANT`. Both have an attribute that only this tenant has.
     pub async fn write(&self, tenant: &str, trace_id: &str) -> Result<()> {
         let text = format!("of-{tenant}");
         let resource = json!({ "attributes": [{ "key": "service.name", "value": { "stringValue": text } }] });
@@ -153,7 +153,7 @@ impl Guarded {
         let logs = json!({ "resourceLogs": [{ "resource": resource, "scopeLogs": [{ "logRecords": [log] }] }] });
         let spans = json!({ "resourceSpans": [{ "resource": resource, "scopeSpans": [{ "spans": [span] }] }] });
         for (path, body) in [("/v1/logs", logs), ("/v1/traces", spans)] {
-            // The same bytes under another name are other records.
+            // With a new idempotency key, the server does not drop a repeated body as a duplicate.
             let name = WRITES.fetch_add(1, Ordering::Relaxed).to_string();
             let request = self.request(&ALL, Some(tenant), Method::POST, path).header("idempotency-key", name);
             let answer = request.json(&body).send().await?;
@@ -170,7 +170,7 @@ impl Guarded {
     }
 }
 
-/// A request with these headers, each as often as it is there.
+/// Adds these headers to a request. A name that is listed twice is sent twice.
 pub fn with_headers(request: RequestBuilder, headers: &[(&str, &str)]) -> RequestBuilder {
     headers.iter().fold(request, |request, (name, value)| request.header(*name, *value))
 }

@@ -1,4 +1,4 @@
-//! What the end-to-end tests share. The tests themselves are in `tests/tests`, one file a subject.
+//! Shared helpers for the end-to-end tests. The tests are in `tests/tests`, with one file for each subject.
 
 pub mod callers;
 pub mod nodes;
@@ -13,11 +13,11 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, ensure};
 use bonghwa_testkit::{S3, Server, Store, tools};
 
-/// Runs one of `tests/python`'s scripts to its end and prints what it prints.
+/// Runs a script from `tests/python`, waits until it exits, and prints its output.
 pub async fn python(script: &str, args: Vec<OsString>, env: Vec<(String, String)>) -> Result<()> {
     let mut command = Command::new(tools::python()?);
     command.arg(tools::tests_dir().join("python").join(script)).args(args).envs(env);
-    // Python would leave its byte code in the source tree.
+    // Without this variable, Python would write bytecode files into the source tree.
     command.env("PYTHONDONTWRITEBYTECODE", "1").stdin(Stdio::null());
     let output = tokio::task::spawn_blocking(move || command.output()).await?.context("starting Python")?;
     let text = [output.stdout, output.stderr].map(|b| String::from_utf8_lossy(&b).into_owned()).concat();
@@ -50,7 +50,7 @@ impl On {
     }
 }
 
-/// Makes a test of an async function that takes an [`On`], once for each kind of store.
+/// Generates one test for each kind of store from an async function that takes an [`On`].
 #[macro_export]
 macro_rules! on_every_store {
     ($test:ident) => {

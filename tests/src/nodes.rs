@@ -1,4 +1,4 @@
-//! A small cluster of separate processes: one of each role, every partition on the one ingester.
+//! A small cluster of separate processes, one for each role. The single ingester holds all partitions.
 
 use anyhow::{Result, ensure};
 use bonghwa_testkit::send::Outcome;
@@ -8,20 +8,20 @@ use tempfile::TempDir;
 
 /// The cluster. Its processes end when it is dropped.
 pub struct Nodes {
-    /// The catalog.
+    /// The meta node, which holds the catalog.
     pub meta: Node,
-    /// Heads and flushes.
+    /// The ingester, which holds the heads and flushes them.
     pub ingester: Node,
-    /// Takes OTLP.
+    /// The distributor, which receives OTLP.
     pub distributor: Node,
-    /// Answers.
+    /// The querier, which answers queries.
     pub querier: Node,
     common: Vec<String>,
     _objects: TempDir,
 }
 
 impl Nodes {
-    /// Starts all of them with these flags and waits until they are ready.
+    /// Starts all nodes with these flags, and waits until they are ready.
     pub async fn start(flags: &[String]) -> Result<Self> {
         let objects = tempfile::Builder::new().prefix("bonghwa-objects-").tempdir()?;
         let store = format!("file://{}", objects.path().display());
@@ -38,7 +38,7 @@ impl Nodes {
         Ok(nodes)
     }
 
-    /// The flags of a node that is to join, without those that [`Nodes::start`] was given.
+    /// Returns the flags that a new node needs to join, plus `flags`. Omits the flags passed to [`Nodes::start`].
     pub fn joining(&self, flags: &[String]) -> Vec<String> {
         let own = ["--replication-factor", "--object-store", "--join"];
         let pairs = self.common.chunks(2).filter(|pair| own.contains(&pair[0].as_str())).flatten();
@@ -55,7 +55,7 @@ impl Nodes {
         Ok(())
     }
 
-    /// How many records of each signal are found.
+    /// Returns the number of records that SQL finds for each signal.
     pub async fn found(&self) -> Result<[i64; 3]> {
         let sql = self.querier.sql();
         let mut found = [0; 3];
@@ -82,7 +82,7 @@ impl Nodes {
         Ok(names)
     }
 
-    /// Ends all of them, those first that need the others.
+    /// Stops all nodes. Each node stops before the nodes that it depends on.
     pub async fn stop(mut self) -> Result<()> {
         for node in [&mut self.querier, &mut self.distributor, &mut self.ingester, &mut self.meta] {
             node.stop().await?;

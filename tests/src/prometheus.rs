@@ -1,4 +1,4 @@
-//! What tests of Prometheus' API share: remote write in, questions out.
+//! Shared helpers for tests of the Prometheus API. They send samples by remote write and run queries.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ pub mod messages;
 
 use messages::{Series, WriteRequest};
 
-/// How long something may take to become true.
+/// The longest time to wait for a condition.
 const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Now, in Unix milliseconds.
@@ -25,7 +25,7 @@ pub fn snappy(message: &[u8]) -> Result<Vec<u8>> {
     Ok(snap::raw::Encoder::new().compress_vec(message)?)
 }
 
-/// Sends series by remote write 1.0: status and body of the answer.
+/// Sends series by remote write 1.0. Returns the status and the body of the response.
 pub async fn write(server: &Server, tenant: Option<&str>, timeseries: Vec<Series>) -> Result<(u16, String)> {
     let body = snappy(&WriteRequest { timeseries, metadata: vec![] }.encode_to_vec())?;
     let mut request = server.http().post(server.url("/api/v1/write")).header("content-encoding", "snappy");
@@ -37,14 +37,14 @@ pub async fn write(server: &Server, tenant: Option<&str>, timeseries: Vec<Series
     Ok((answer.status().as_u16(), answer.text().await?))
 }
 
-/// The same, all of which must be taken.
+/// Sends series by remote write 1.0, and fails unless the server accepts all of them.
 pub async fn store(server: &Server, timeseries: Vec<Series>) -> Result<()> {
     let (status, said) = write(server, None, timeseries).await?;
     ensure!(status == 204, "{status}: {said}");
     Ok(())
 }
 
-/// Asks with GET: status and JSON of the answer.
+/// Sends a GET request. Returns the status and the JSON body of the response.
 pub async fn ask(server: &Server, path: &str, parameters: &[(&str, &str)]) -> Result<(u16, Value)> {
     let answer = server.http().get(server.url(path)).query(parameters).send().await?;
     let status = answer.status().as_u16();
@@ -59,7 +59,7 @@ pub async fn instant(server: &Server, query: &str) -> Result<Vec<Value>> {
     Ok(answer["data"]["result"].as_array().cloned().unwrap_or_default())
 }
 
-/// The one number that a query answers with; none where it finds nothing.
+/// Returns the single value of an instant query, or `None` if the result is empty.
 pub async fn number(server: &Server, query: &str) -> Result<Option<f64>> {
     let found = instant(server, query).await?;
     ensure!(found.len() <= 1, "{query}: {found:?}");
@@ -67,7 +67,7 @@ pub async fn number(server: &Server, query: &str) -> Result<Option<f64>> {
     value.map(|value| value.parse().context("a value")).transpose()
 }
 
-/// Waits until a query answers with a number between these.
+/// Waits until the value of a query is between `least` and `most`, inclusive.
 pub async fn becomes(server: &Server, query: &str, (least, most): (f64, f64)) -> Result<()> {
     wait::until(&format!("{query} is from {least} to {most}"), DEADLINE, || async {
         match number(server, query).await {

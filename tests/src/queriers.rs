@@ -1,4 +1,4 @@
-//! One node that takes and keeps telemetry, and queriers that share what they are asked, on one object store.
+//! A cluster on one object store. One node receives and stores telemetry, and several queriers share the queries.
 
 use anyhow::{Context, Result};
 use bonghwa_testkit::{Server, Store};
@@ -7,7 +7,7 @@ use crate::On;
 
 /// The cluster. Its processes end when it is dropped.
 pub struct Queriers {
-    /// Everything but a querier.
+    /// The node that runs the meta, ingester and distributor roles.
     pub rest: Server,
     /// Two queriers.
     pub queriers: [Server; 2],
@@ -15,7 +15,7 @@ pub struct Queriers {
 }
 
 impl Queriers {
-    /// Starts it; the queriers with this in their environment.
+    /// Starts the cluster. The queriers get the environment variables in `env`.
     pub async fn start(env: &[(&str, &str)]) -> Result<Self> {
         let store = On::S3.store().await?;
         let rest = Server::start_with(
@@ -31,7 +31,7 @@ impl Queriers {
         Ok(Queriers { rest, queriers, store })
     }
 
-    /// One more querier.
+    /// Starts one more querier.
     pub async fn querier(&self, name: &str, env: &[(&str, &str)]) -> Result<Server> {
         querier(&self.store, &self.rest, name, env).await
     }
@@ -44,7 +44,7 @@ async fn querier(store: &Store, rest: &Server, name: &str, env: &[(&str, &str)])
     Server::start_with(store.clone(), &all).await
 }
 
-/// The value of a metric, named as its line is, with its labels.
+/// Returns the value of a metric. `name` must include the labels, exactly as `/metrics` prints them.
 pub async fn metric(server: &Server, name: &str) -> Result<u64> {
     let text = server.http().get(server.url("/metrics")).send().await?.text().await?;
     let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));

@@ -1,4 +1,4 @@
-//! Telemetry sent, and what SQL must answer about it.
+//! Sends generated telemetry, and computes the answers that SQL queries must give for it.
 
 use anyhow::{Context, Result, ensure};
 use bonghwa_testkit::generate::{ROUTES, SERVICES, metric_name};
@@ -10,27 +10,27 @@ use serde_json::{Value, json};
 const BATCHES: usize = 10;
 const BATCH: usize = 300;
 
-/// What was sent, of all three signals.
+/// The records of all three signals that were sent so far.
 pub struct Data {
     generator: Generator,
     records: [Vec<Record>; 3],
 }
 
-/// A query and its answer.
+/// A query and its expected answer.
 pub struct Question {
     query: String,
     answer: Vec<Value>,
 }
 
 impl Data {
-    /// None yet.
+    /// Creates an empty data set.
     pub fn new(seed: u64) -> Self {
-        // An hour ago: a flush has no reason to wait for more of it.
+        // The records are an hour old, so a flush has no reason to wait for more records of that time.
         let base_time = Generator::now() - 3_600_000_000_000;
         Data { generator: Generator::new(seed, 0, base_time), records: Default::default() }
     }
 
-    /// Sends more of each signal; all of it must be acked.
+    /// Sends more records of each signal. The server must ack all of them.
     pub async fn send(&mut self, server: &Server) -> Result<()> {
         let sender = server.sender();
         for (signal, records) in Signal::ALL.into_iter().zip(&mut self.records) {
@@ -45,7 +45,7 @@ impl Data {
         Ok(())
     }
 
-    /// Questions about all that was sent.
+    /// Returns queries over all sent records, with their expected answers.
     pub fn questions(&self) -> Vec<Question> {
         let [logs, metrics, spans] = &self.records;
         let mut questions = vec![];
@@ -188,14 +188,14 @@ fn count(records: &[Record], which: impl Fn(&Record) -> bool) -> usize {
     records.iter().filter(|r| which(r)).count()
 }
 
-/// Names with their index, in SQL's order.
+/// Returns the names with their original indexes, sorted as SQL sorts them.
 fn sorted(names: &[&'static str]) -> Vec<(usize, &'static str)> {
     let mut names: Vec<_> = names.iter().copied().enumerate().collect();
     names.sort_unstable_by_key(|(_, name)| *name);
     names
 }
 
-/// Asks all of them and compares the answers.
+/// Runs each query, and compares its result with the expected answer.
 pub async fn ask(sql: &Sql, questions: &[Question], when: &str) -> Result<()> {
     for question in questions {
         let rows = sql.rows(&question.query).await.with_context(|| when.to_owned())?;

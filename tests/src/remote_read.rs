@@ -1,4 +1,4 @@
-//! A client of remote read, and a reader of the chunks that it streams.
+//! A remote read client, and a decoder for the chunks in a streamed response.
 
 use std::collections::BTreeMap;
 
@@ -8,13 +8,13 @@ use prost::Message;
 use crate::prometheus::messages::{Label, Series};
 use crate::prometheus::snappy;
 
-/// What is asked.
+/// A remote read request.
 #[derive(Clone, PartialEq, Message)]
 pub struct ReadRequest {
     /// Selectors.
     #[prost(message, repeated, tag = "1")]
     pub queries: Vec<Query>,
-    /// 0 samples, 1 chunks; the preferred one first.
+    /// The accepted response types, in order of preference: 0 for samples, 1 for chunks.
     #[prost(int32, repeated, tag = "2")]
     pub accepted_response_types: Vec<i32>,
 }
@@ -28,15 +28,15 @@ pub struct Query {
     /// Unix milliseconds.
     #[prost(int64, tag = "2")]
     pub end: i64,
-    /// Conditions.
+    /// The label matchers.
     #[prost(message, repeated, tag = "3")]
     pub matchers: Vec<Matcher>,
 }
 
-/// A condition.
+/// A condition on one label.
 #[derive(Clone, PartialEq, Message)]
 pub struct Matcher {
-    /// 0 to 3: `=`, `!=`, `=~`, `!~`.
+    /// The operator: 0 is `=`, 1 is `!=`, 2 is `=~` and 3 is `!~`.
     #[prost(int32, tag = "1")]
     pub kind: i32,
     /// The label.
@@ -47,29 +47,29 @@ pub struct Matcher {
     pub value: String,
 }
 
-/// All samples.
+/// A response that holds all samples in one message.
 #[derive(Clone, PartialEq, Message)]
 pub struct ReadResponse {
-    /// By query.
+    /// One result for each query.
     #[prost(message, repeated, tag = "1")]
     pub results: Vec<QueryResult>,
 }
 
-/// Those of a query.
+/// The series that one query selected.
 #[derive(Clone, PartialEq, Message)]
 pub struct QueryResult {
-    /// Sorted by labels.
+    /// The series, sorted by their labels.
     #[prost(message, repeated, tag = "1")]
     pub timeseries: Vec<Series>,
 }
 
-/// A message of a stream.
+/// One message of a streamed response.
 #[derive(Clone, PartialEq, Message)]
 pub struct ChunkedReadResponse {
     /// Series.
     #[prost(message, repeated, tag = "1")]
     pub chunked_series: Vec<ChunkedSeries>,
-    /// The number of the query.
+    /// The index of the query in the request.
     #[prost(int64, tag = "2")]
     pub query_index: i64,
 }
@@ -77,7 +77,7 @@ pub struct ChunkedReadResponse {
 /// A series' chunks.
 #[derive(Clone, PartialEq, Message)]
 pub struct ChunkedSeries {
-    /// Sorted.
+    /// The labels, in sorted order.
     #[prost(message, repeated, tag = "1")]
     pub labels: Vec<Label>,
     /// Sorted by time.
@@ -94,15 +94,15 @@ pub struct Chunk {
     /// Unix milliseconds.
     #[prost(int64, tag = "2")]
     pub max_time: i64,
-    /// 1: floats.
+    /// The chunk's encoding. 1 is the XOR encoding of floats.
     #[prost(int32, tag = "3")]
     pub encoding: i32,
-    /// Bits.
+    /// The encoded samples, as a bit stream.
     #[prost(bytes = "vec", tag = "4")]
     pub data: Vec<u8>,
 }
 
-/// A query whose matchers are all equalities.
+/// Builds a query. Each matcher is a tuple of operator code, label name and value.
 pub fn query(start: i64, end: i64, matchers: &[(i32, &str, &str)]) -> Query {
     let matcher = |(kind, name, value): &(i32, &str, &str)| Matcher {
         kind: *kind,
@@ -112,14 +112,14 @@ pub fn query(start: i64, end: i64, matchers: &[(i32, &str, &str)]) -> Query {
     Query { start, end, matchers: matchers.iter().map(matcher).collect() }
 }
 
-/// Sends a request to the URL of a server of remote read.
+/// Sends a request to a remote read endpoint.
 pub async fn send(http: &reqwest::Client, url: &str, request: &ReadRequest) -> Result<reqwest::Response> {
     let body = snappy(&request.encode_to_vec())?;
     let request = http.post(url).header("content-type", "application/x-protobuf").header("content-encoding", "snappy");
     Ok(request.header("x-prometheus-remote-read-version", "0.1.0").body(body).send().await?)
 }
 
-/// Asks for samples.
+/// Runs the queries, and requests the response as samples.
 pub async fn samples(http: &reqwest::Client, url: &str, queries: Vec<Query>) -> Result<ReadResponse> {
     let answer = send(http, url, &ReadRequest { queries, accepted_response_types: vec![0] }).await?;
     ensure!(answer.status() == 200, "{}: {}", answer.status(), answer.text().await?);
@@ -129,7 +129,7 @@ pub async fn samples(http: &reqwest::Client, url: &str, queries: Vec<Query>) -> 
     Ok(ReadResponse::decode(&*snap::raw::Decoder::new().decompress_vec(&answer.bytes().await?)?)?)
 }
 
-/// Asks for chunks: the messages of the stream.
+/// Runs the queries, and requests the response as chunks. Returns the messages of the stream.
 pub async fn chunks(http: &reqwest::Client, url: &str, queries: Vec<Query>) -> Result<Vec<ChunkedReadResponse>> {
     let answer = send(http, url, &ReadRequest { queries, accepted_response_types: vec![1] }).await?;
     ensure!(answer.status() == 200, "{}: {}", answer.status(), answer.text().await?);
@@ -148,19 +148,19 @@ pub async fn chunks(http: &reqwest::Client, url: &str, queries: Vec<Query>) -> R
     Ok(messages)
 }
 
-/// The checksum of frames, bit by bit: Castagnoli's polynomial.
+/// Computes the checksum of a frame (CRC-32C, Castagnoli), one bit at a time.
 fn crc32c(bytes: &[u8]) -> u32 {
     !bytes.iter().fold(!0u32, |crc, byte| {
         (0..8).fold(crc ^ u32::from(*byte), |crc, _| (crc >> 1) ^ (0x82f6_3b78 & (crc & 1).wrapping_neg()))
     })
 }
 
-/// Labels as text, for a key.
+/// Formats labels as a string, for use as a map key.
 pub fn shown(labels: &[Label]) -> String {
     labels.iter().map(|label| format!("{}={:?}", label.name, label.value)).collect::<Vec<_>>().join(",")
 }
 
-/// The chunks of each series of a stream.
+/// Groups the chunks of a streamed response by series.
 pub fn by_series(messages: &[ChunkedReadResponse]) -> BTreeMap<String, Vec<Chunk>> {
     let mut all: BTreeMap<String, Vec<Chunk>> = BTreeMap::new();
     for series in messages.iter().flat_map(|message| &message.chunked_series) {
@@ -169,7 +169,7 @@ pub fn by_series(messages: &[ChunkedReadResponse]) -> BTreeMap<String, Vec<Chunk
     all
 }
 
-/// Times and bits of values of a chunk of floats.
+/// Decodes a chunk of floats. Returns the timestamp and the raw value bits of each sample.
 pub fn read_xor(data: &[u8]) -> Result<Vec<(i64, u64)>> {
     let mut bits = Bits { data, at: 0 };
     let count = bits.take(16)?;
@@ -191,7 +191,7 @@ pub fn read_xor(data: &[u8]) -> Result<Vec<(i64, u64)>> {
                 }
                 let size = [0u32, 14, 17, 20, 64][ones];
                 let raw = if size == 0 { 0 } else { bits.take(size)? };
-                // The one number that has no negative stands for itself.
+                // Unlike in two's complement, the value with only its top bit set is positive.
                 let negative = size > 0 && size < 64 && raw > 1 << (size - 1);
                 distance += if negative { raw as i64 - (1 << size) } else { raw as i64 };
             }

@@ -1,5 +1,5 @@
-//! Every caller at every endpoint for every tenant: who is let in, and who is told what. And the file
-//! of callers: what is wrong with it is said, a change is heeded, and no secret shows.
+//! Tests authentication. Every caller tries every endpoint for every tenant, and must get the expected status. Also
+//! tests the auth file: the server reports errors in it, applies changes to it, and never shows its secrets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,14 +11,14 @@ use reqwest::Method;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-/// How a route is tried.
+/// A request that tests one route.
 struct Probe {
-    /// As `bonghwa config rights` lists it.
+    /// The route, as `bonghwa config rights` lists it.
     route: &'static str,
     method: Method,
     path: &'static str,
     body: &'static str,
-    /// What it answers to whoever is let in.
+    /// The status that an authorized caller gets.
     good: u16,
 }
 
@@ -26,7 +26,7 @@ fn probe(route: &'static str, method: Method, path: &'static str, body: &'static
     Probe { route, method, path, body, good }
 }
 
-/// Every method of every route over HTTP.
+/// Returns a probe for every method of every HTTP route.
 fn probes() -> Vec<Probe> {
     let get = |route, path, good| probe(route, Method::GET, path, "", good);
     let mut probes: Vec<Probe> = ["/health", "/ready", "/version", "/metrics", "/ring", "/config", "/admin/limits"]
@@ -57,7 +57,7 @@ fn probes() -> Vec<Probe> {
         get("/tempo/api/traces/{id}", "/tempo/api/traces/1a2b", 404),
         get("/tempo/api/v2/traces/{id}", "/tempo/api/v2/traces/1a2b", 404),
     ]);
-    // Prometheus' API: the path, and whether it takes forms too.
+    // The Prometheus API. Each entry has the route, an example path, and whether the route also accepts a POST form.
     let prometheus = [
         ("/api/v1/query", "/api/v1/query?query=1", true),
         ("/api/v1/query_range", "/api/v1/query_range?query=1&start=0&end=1&step=1", true),
@@ -93,7 +93,7 @@ fn probes() -> Vec<Probe> {
     }
     for prefix in ["", "/prometheus"] {
         for (route, path, method, good) in PROMETHEUS {
-            // Listed once for each prefix, as long as the tests run.
+            // Each route is listed once for each prefix. The strings are leaked, so that they live until the tests end.
             let [route, path] = [route, path].map(|path| &*format!("{prefix}{path}").leak());
             probes.push(probe(route, method.clone(), path, "", *good));
         }
@@ -108,7 +108,7 @@ fn probes() -> Vec<Probe> {
         "/api/v1/otlp/v1/metrics",
     ];
     probes.extend(writes.map(|route| probe(route, Method::POST, route, "{}", 200)));
-    // Who is let in is told that this is no JSON.
+    // An authorized caller gets 415, because remote write does not accept JSON.
     probes.extend(REMOTE_WRITE.map(|route| probe(route, Method::POST, route, "{}", 415)));
     probes.push(probe("/loki/api/v1/push", Method::POST, "/loki/api/v1/push", r#"{"streams":[]}"#, 204));
     probes.push(probe("/api/traces", Method::POST, "/api/traces", "", 415));
@@ -148,7 +148,7 @@ const LOKI: &str = "query query_range context label labels label/{name}/values s
     index/volume_range patterns detected_labels detected_fields detected_field/{name}/values format_query \
     status/buildinfo drilldown-limits tail";
 
-/// A method, a route, and what it answers to the body `[]`.
+/// A method, a route, and the status that the route returns for the body `[]`.
 type Tried = (Method, &'static str, u16);
 
 /// The routes of rules and alerts, by their prefixes.
@@ -194,12 +194,12 @@ const ALARMS: &[(&[&str], &[Tried])] = &[
     ),
 ];
 
-/// The rest of Prometheus' API: its route, a path of it, and what it answers to whoever is let in.
+/// The other routes of the Prometheus API, each with an example path, a method, and the status for authorized callers.
 const PROMETHEUS: &[(&str, &str, Method, u16)] = &[
     ("/federate", "/federate?match[]=up", Method::GET, 200),
     ("/api/v1/query_exemplars", "/api/v1/query_exemplars?query=up", Method::GET, 200),
     ("/api/v1/query_exemplars", "/api/v1/query_exemplars?query=up", Method::POST, 200),
-    // Who is let in is told that this is no protobuf.
+    // An authorized caller gets 415, because the request is not protobuf.
     ("/api/v1/read", "/api/v1/read", Method::POST, 415),
     ("/api/v1/cardinality/label_names", "/api/v1/cardinality/label_names", Method::GET, 200),
     ("/api/v1/cardinality/label_names", "/api/v1/cardinality/label_names", Method::POST, 200),
@@ -231,10 +231,10 @@ const CALLS: [&str; 4] = [
     "/opentelemetry.proto.collector.trace.v1.TraceService/Export",
 ];
 
-/// What a request may name as its tenants.
+/// The values of the tenant header that the test tries.
 const TENANTS: [Option<&str>; 4] = [None, Some("a"), Some("b"), Some("a|b")];
 
-/// The status of a refusal; none for whoever must be let in.
+/// Returns the status with which the server must reject this caller, or `None` if the caller is authorized.
 fn refusal(caller: &Caller, needs: &str, tenants: Option<&str>) -> Option<u16> {
     let has = |right: &str| caller.rights.contains(&right);
     let all = caller.tenants == ["*"];
@@ -260,7 +260,7 @@ fn refusal(caller: &Caller, needs: &str, tenants: Option<&str>) -> Option<u16> {
     (needs != "read" && named.len() > 1).then_some(400)
 }
 
-/// Route -> the right that it needs, as the binary says.
+/// Returns the right that each route needs, as `bonghwa config rights` prints it.
 async fn rights() -> Result<BTreeMap<String, String>> {
     let text = tools::run(&["config".as_ref(), "rights".as_ref()]).await?;
     let pair = |line: &str| -> Result<(String, String)> {
@@ -270,7 +270,7 @@ async fn rights() -> Result<BTreeMap<String, String>> {
     text.lines().map(pair).collect()
 }
 
-/// Rows of a table: what was tried, and a cell for each caller.
+/// A table of results. Each row has the request that was tried, and one cell for each caller.
 #[derive(Default)]
 struct Table {
     rows: Vec<(String, Vec<String>)>,
@@ -278,7 +278,7 @@ struct Table {
 }
 
 impl Table {
-    /// Tries all callers and tenants with a request, whose status `ask` answers.
+    /// Tries one request with all callers and tenants. `ask` sends the request and returns its status.
     async fn row(
         &mut self,
         what: String,
@@ -373,7 +373,7 @@ async fn every_caller_at_every_endpoint_for_every_tenant() -> Result<()> {
     guarded.server.stop().await
 }
 
-/// Paths that a server could take for another, as no client would send them.
+/// Sends unusual paths that a server could confuse with other paths. No normal client would send them.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_spelling_of_a_path_goes_around_the_gate() -> Result<()> {
     let mut guarded = Guarded::start().await?;
@@ -401,14 +401,14 @@ async fn no_spelling_of_a_path_goes_around_the_gate() -> Result<()> {
         let answer = String::from_utf8_lossy(&answer);
         ensure!(!answer.contains("data_dir"), "{target} shows the configuration:\n{answer}");
         let found = answer.split(' ').nth(1).unwrap_or_default();
-        // A fragment is no part of a target: a server may refuse it, or pass over it.
+        // A request target must not have a fragment, so a server may reject or ignore it.
         let fragment = target.contains('#') && matches!(found, "200" | "404");
         ensure!(found == status || fragment, "{target} answers {found}, not {status}:\n{answer}");
     }
     guarded.server.stop().await
 }
 
-/// How long a change of the file may take to be heeded.
+/// The longest time that the server may take to apply a change of the auth file.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 async fn becomes(guarded: &Guarded, caller: &Caller, status: u16) -> Result<()> {
@@ -494,7 +494,7 @@ async fn the_commands_send_a_token() -> Result<()> {
     ensure!(said.trim() == r#"{"one":1}"#, "{said}");
     let ring = run(&["ring", "--address", &address, "--token", "hush-admin"]).await?;
     ensure!(ring.contains("catalog version"), "{ring}");
-    // As the environment of a shell has it, which a server started from there must pass over.
+    // The token can also come from a shell variable. A server started from that shell must ignore the variable.
     let help = run(&["query", "sql", "--help"]).await?;
     ensure!(help.contains("BONGHWA_TOKEN"), "{help}");
     guarded.server.stop().await

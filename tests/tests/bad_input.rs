@@ -1,5 +1,5 @@
-//! Bad input over OTLP/HTTP and gRPC: each case gets the status that the protocol defines
-//! and a sentence that names the field; the valid rest is kept; the server stays up and small.
+//! Tests bad input over OTLP/HTTP and gRPC. Each case must get the status that the protocol defines, and a message that
+//! names the field. The server must keep the valid records, stay up, and use little memory.
 
 mod requests;
 
@@ -16,18 +16,18 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 const MIB: u64 = 1 << 20;
-/// What a request may cost beside the limits of one body.
+/// The limit for the server's peak memory while it handles these requests.
 const MEMORY: u64 = 700 * MIB;
 
-/// What the server must do with a request of three records, of which the second is bad.
+/// The expected outcome for a request with three records. The second record is the bad one.
 enum Expect {
-    /// This status; the sentence has this word; nothing is kept.
+    /// The response has this status, and its message contains this word. No record is stored.
     Refused(u16, &'static str),
-    /// 200; the second is rejected with a sentence that has this word, the others are kept.
+    /// The status is 200. The second record is rejected with a message that contains this word. The others are stored.
     Rejected(&'static str),
-    /// 200; everything is kept, with a sentence that has this word.
+    /// The status is 200, with a warning that contains this word. All records are stored.
     Remarked(&'static str),
-    /// 200; everything is kept.
+    /// The status is 200, and all records are stored.
     Kept,
 }
 use Expect::{Kept, Refused, Rejected, Remarked};
@@ -66,7 +66,7 @@ fn metric(name: &'static str, change: impl Fn(&mut requests::Point), expect: Exp
     case(name, Signal::Metrics, PROTOBUF, metrics(name, change), expect)
 }
 
-/// One nanosecond past what 64 signed bits hold: in the year 2262.
+/// The first nanosecond timestamp that does not fit in an `i64`. It is in the year 2262.
 const YEAR_2262: u64 = i64::MAX as u64 + 1;
 
 fn whole_requests() -> Result<Vec<Case>> {
@@ -174,8 +174,8 @@ fn single_records() -> Vec<Case> {
     ]
 }
 
-/// Text that is not UTF-8, which Rust's message types can't hold: the bytes of a good
-/// request with a marker replaced.
+/// Returns cases with invalid UTF-8. Rust's message types cannot hold such text, so each case encodes a valid request
+/// and then overwrites a marker in the bytes.
 fn invalid_utf8() -> Vec<Case> {
     let broken = |mut body: Vec<u8>| {
         let marker = requests::MARKER.as_bytes();
@@ -207,7 +207,7 @@ async fn each_gets_its_status_and_a_sentence() -> Result<()> {
     ensure!(failures.is_empty(), "\n{}", failures.join("\n"));
     let peak = server.memory()?.peak;
     ensure!(peak < MEMORY, "the server took {} MiB", peak / MIB);
-    // What was kept survives the way into a block.
+    // The accepted records must also flush to a block without an error.
     server.flush().await?;
     server.stop().await
 }
@@ -228,7 +228,7 @@ async fn check(server: &Server, case: &Case) -> Result<()> {
             ensure!(status == expected && said.contains(word), "{status} {said:?} instead of {expected} with {word:?}");
             ensure!(said.len() > 20, "no sentence: {said:?}");
             ensure!(kept == 0, "{kept} records were kept");
-            // An error comes in the encoding of the request.
+            // An error response uses the same encoding as the request.
             let sent = case.headers.iter().find(|(name, _)| *name == "content-type").map(|(_, v)| *v);
             if let Some(sent) = sent.filter(|_| status != 415) {
                 ensure!(content_type.as_deref() == Some(sent), "answered as {content_type:?}");
@@ -251,7 +251,7 @@ async fn check(server: &Server, case: &Case) -> Result<()> {
     Ok(())
 }
 
-/// The count and the message of a partial success, in the encoding of the request.
+/// Returns the rejected count and the message of a partial success. The response is encoded like the request.
 fn rejected(case: &Case, body: &[u8]) -> Result<(i64, String)> {
     if case.headers != JSON {
         return Ok(send::rejected(case.signal, body)?);
@@ -283,8 +283,8 @@ async fn a_body_of_100_mb_is_refused_without_being_read() -> Result<()> {
     server.stop().await
 }
 
-/// Sends 100 MB with or without a Content-Length and returns what comes back. A client
-/// library would give up when the server stops reading.
+/// Sends 100 MB with or without a Content-Length, and returns the response. Uses a raw socket, because a client library
+/// would give up when the server stops reading.
 async fn huge(server: &Server, chunked: bool) -> Result<String> {
     const SIZE: usize = 100_000_000;
     const PIECE: usize = 1 << 16;
@@ -307,7 +307,7 @@ async fn huge(server: &Server, chunked: bool) -> Result<String> {
     });
     let mut answer = vec![];
     let mut buffer = [0; 4096];
-    // The sentence comes with the head or right after it.
+    // The error message arrives with the response headers or right after them.
     while !String::from_utf8_lossy(&answer).contains("send") {
         match read.read(&mut buffer).await {
             Ok(0) => break,

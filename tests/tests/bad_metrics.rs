@@ -1,4 +1,4 @@
-//! Bad and strange metrics and queries: each gets a clear answer, and what is good comes back as it was sent.
+//! Tests bad and unusual metrics and queries. Each gets a clear response, and valid data is returned unchanged.
 
 use anyhow::{Result, ensure};
 use bonghwa_tests::On;
@@ -9,7 +9,7 @@ use serde_json::Value;
 
 const STALE_NAN: u64 = 0x7ff0_0000_0000_0002;
 
-/// PromQL that is none: the query, where it is wrong (line and column), and a word of why.
+/// Invalid PromQL queries, each with the position of the error (line and column) and a word from the error message.
 const WRONG: [(&str, &str, &str); 16] = [
     ("", "1:1", ""),
     ("sum(", "1:5", ""),
@@ -42,7 +42,7 @@ async fn an_error_points_at_the_place() -> Result<()> {
     }
     ensure!(wrong.is_empty(), "{}", wrong.join("\n"));
 
-    // Deep and long ones.
+    // A deeply nested query and a very long query.
     let deep = format!("{}1{}", "(".repeat(20_000), ")".repeat(20_000));
     let long = format!("vector(1){}", " + vector(1)".repeat(20_000));
     for query in [&deep, &long] {
@@ -78,7 +78,7 @@ async fn times_at_the_edge_get_an_answer() -> Result<()> {
         ("query_range", vec![("query", "up"), ("start", "0"), ("end", "1"), ("step", "-1")], 400),
         ("series", vec![("match[]", "up"), ("start", "-9223372036"), ("end", "9223372036")], 200),
         ("labels", vec![("start", "2"), ("end", "1")], 400),
-        // All time, as Prometheus' clients write it.
+        // Prometheus clients send these bounds to mean an unlimited time range.
         ("labels", vec![("start", "-292273086-05-16T16:47:06Z"), ("end", "292277025-08-18T07:12:54.999999999Z")], 200),
         ("label/%00/values", vec![], 200),
     ] {
@@ -90,10 +90,10 @@ async fn times_at_the_edge_get_an_answer() -> Result<()> {
     server.stop().await
 }
 
-/// What a server may take for questions that would like to have more, beside what it has at rest.
+/// The limit for how much the server's memory may grow above its idle level during these expensive queries.
 const MEMORY: u64 = 400 << 20;
 
-/// Wraps a query so many times.
+/// Applies `wrap` to a query `times` times.
 fn nested(innermost: &str, times: usize, wrap: impl Fn(&str) -> String) -> String {
     (0..times).fold(innermost.to_owned(), |inner, _| wrap(&inner))
 }
@@ -103,7 +103,7 @@ async fn what_would_take_all_memory_is_refused() -> Result<()> {
     let mut server = On::Local.server().await?;
     let before = server.memory()?.now;
     let xx = "label_replace(vector(1), \"a\", \"xx\", \"\", \"\")";
-    // Twice as long with each call.
+    // Each call doubles the length of the label value.
     let replaced = nested(xx, 40, |inner| format!("label_replace({inner}, \"a\", \"$1$1\", \"a\", \"(.*)\")"));
     let joined = nested(xx, 40, |inner| format!("label_join({inner}, \"a\", \"\", \"a\", \"a\")"));
     let template = "$1".repeat(100_000);
@@ -128,7 +128,7 @@ async fn what_would_take_all_memory_is_refused() -> Result<()> {
         let said = serde_json::from_str::<Value>(&said)?["error"].as_str().unwrap_or_default().to_owned();
         ensure!(said.contains(word), "{shown}...: {said:.300}");
     }
-    // Eleven thousand windows of a day's seconds each.
+    // The query has 11,000 steps, and each step evaluates a one-day subquery at one-second resolution.
     let steps = [("query", "max_over_time(vector(1)[1d:1s])"), ("start", "0"), ("end", "10999"), ("step", "1")];
     let (status, answer) = ask(&server, "/api/v1/query_range", &steps).await?;
     ensure!(status == 200, "{answer}");
@@ -152,7 +152,7 @@ async fn queries_that_are_no_text_are_refused() -> Result<()> {
     server.stop().await
 }
 
-/// Names and values of labels that are valid UTF-8 and surprise.
+/// Label names and values that are unusual, but valid UTF-8.
 const STRANGE: [(&str, &str); 14] = [
     ("größe", "ä"),
     ("日本", "語"),
@@ -202,7 +202,7 @@ async fn names_of_every_kind_come_back() -> Result<()> {
                 metric["__name__"] == name && metric[name] == value && metric["n"].as_str() == Some(&n.to_string()),
                 "{place}: {found:?}"
             );
-            // By hand: crates for addresses drop line ends.
+            // Percent-encode the name here, because URL crates drop line breaks.
             let segment: String = name.bytes().map(|byte| format!("%{byte:02X}")).collect();
             let url = server.url(&format!("/api/v1/label/{segment}/values"));
             let answer: Value = server.http().get(url).send().await?.json().await?;
@@ -261,24 +261,24 @@ async fn labels_that_break_rules_are_named() -> Result<()> {
 async fn values_and_times_at_the_edge_come_back() -> Result<()> {
     let mut server = On::Local.server().await?;
     let start = now() - 100_000;
-    // Without -0.0: protobuf leaves out what equals 0.
+    // -0.0 is not tested, because protobuf omits a field that equals 0.
     let values: [u64; 11] = [
         0,
         f64::MIN_POSITIVE.to_bits(),
-        1, // The least above 0.
+        1, // The smallest value above 0.
         f64::MAX.to_bits(),
         f64::MIN.to_bits(),
         f64::INFINITY.to_bits(),
         f64::NEG_INFINITY.to_bits(),
         0x7ff8_0000_0000_0001, // The NaN that Prometheus writes.
-        0x7ff4_dead_beef_0001, // Others carry other bits.
+        0x7ff4_dead_beef_0001, // A NaN with a different payload.
         0xfff8_0000_0000_0000,
         STALE_NAN,
     ];
     let sent: Vec<Sample> =
         values.iter().enumerate().map(|(n, bits)| sample(f64::from_bits(*bits), start + n as i64 * 1_000)).collect();
     store(&server, vec![series(&[("__name__", "edge")], sent)]).await?;
-    // Two at one time: the last that was sent.
+    // If two samples have the same timestamp, the one that was sent last wins.
     store(&server, vec![series(&[("__name__", "twice")], vec![sample(1.0, start), sample(2.0, start)])]).await?;
     for (time, status, word) in [
         (i64::MAX, 400, "timestamp"),
@@ -295,7 +295,7 @@ async fn values_and_times_at_the_edge_come_back() -> Result<()> {
         let found = samples(server.http(), &server.url("/api/v1/read"), read).await?;
         let bits: Vec<u64> = found.results[0].timeseries[0].samples.iter().map(|s| s.value.to_bits()).collect();
         ensure!(bits == values, "{place}: {bits:x?}\ninstead of\n{values:x?}");
-        // The series ended with its marker.
+        // The staleness marker has ended the series.
         ensure!(instant(&server, "edge").await?.is_empty(), "{place}: it has not ended");
         let found = instant(&server, "twice @ end()[5m:1s]").await?;
         let last = found.first().and_then(|one| one["values"].as_array()?.last().cloned());
@@ -358,7 +358,8 @@ async fn histograms_at_the_edge_come_back() -> Result<()> {
     server.stop().await
 }
 
-/// Whatever is acked can be asked for: what no query could show is refused, and what came with it is kept.
+/// All acked data must be queryable. The server rejects data that no query could return, and stores the rest of the
+/// request.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_no_query_could_show_is_refused() -> Result<()> {
     let mut server = On::Local.server().await?;

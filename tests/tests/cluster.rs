@@ -1,5 +1,5 @@
-//! A cluster of processes under load, broken in every way that the design promises to bear:
-//! `tests/cluster/chaos.py` does it, and ends with a table and a verdict.
+//! Runs a cluster of processes under load, and injects every fault that the design promises to survive.
+//! `tests/cluster/chaos.py` does the work, and prints a table and a verdict at the end.
 
 use std::ffi::OsString;
 
@@ -8,7 +8,7 @@ use bonghwa_testkit::tools;
 use tokio::process::Command;
 use tokio::sync::Mutex;
 
-/// Two clusters at once would disturb each other's times.
+/// Two clusters that run at the same time would disturb each other's timing.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
 
 async fn chaos(arguments: &[OsString]) -> Result<()> {
@@ -16,7 +16,7 @@ async fn chaos(arguments: &[OsString]) -> Result<()> {
     let script = tools::tests_dir().join("cluster/chaos.py");
     let mut command = Command::new(tools::python()?);
     command.arg(script).arg("--binary").arg(tools::bonghwa()?).args(arguments).kill_on_drop(true);
-    // The table goes where the test's output goes.
+    // The script prints its table to the test's own output.
     ensure!(command.status().await?.success(), "something did not hold: see the table and what is WRONG");
     Ok(())
 }
@@ -26,7 +26,7 @@ async fn no_acked_record_is_lost_or_doubled_whatever_breaks() -> Result<()> {
     chaos(&[]).await
 }
 
-/// What meets flushes that fail: who leads is killed, and cut off, while they are repeated.
+/// Flushes fail and are retried. During the retries, the leader is killed or cut off from the network.
 #[tokio::test]
 async fn nor_over_an_object_store_that_fails() -> Result<()> {
     let events = "kill -9 an ingester that leads,cut a leader off the network,kill -9 a whole zone";

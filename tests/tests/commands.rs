@@ -60,7 +60,7 @@ async fn promql_is_a_table_and_a_line() -> Result<()> {
     server.stop().await
 }
 
-/// Checks a text: exit code and what is said.
+/// Runs `bonghwa check metrics` on a text. Returns the exit code and the output.
 fn check(text: impl AsRef<[u8]>) -> Result<(i32, String)> {
     let mut command = Command::new(tools::bonghwa()?);
     command.args(["check", "metrics"]).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -88,7 +88,7 @@ async fn metrics_are_checked() -> Result<()> {
         let (code, said) = check(std::fs::read(tools::tests_dir().join("cases").join(name))?)?;
         ensure!(code == 3 && said.starts_with("warning: line"), "{name}: {code} {said}");
     }
-    // Its own are as they should be.
+    // The server's own metrics must have no errors.
     let mut server = On::Local.server().await?;
     let own = server.http().get(server.url("/metrics")).send().await?.text().await?;
     let (code, said) = check(&own)?;

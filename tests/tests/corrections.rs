@@ -8,14 +8,14 @@ use bonghwa_tests::{On, on_every_store};
 
 const HOUR: i64 = 3_600_000;
 
-/// What the series `wrong` is at a time.
+/// Returns the value of the series named `wrong` at a given time.
 async fn value_at(server: &Server, time: i64) -> Result<String> {
     let time = (time as f64 / 1e3).to_string();
     let (_, answer) = ask(server, "/api/v1/query", &[("query", "wrong"), ("time", &time)]).await?;
     Ok(answer["data"]["result"][0]["value"][1].as_str().unwrap_or("nothing").to_owned())
 }
 
-/// Of two values of one series and time the one that was written last counts, wherever both lie.
+/// If a series has two values for one timestamp, the value written last wins, wherever the two are stored.
 async fn the_value_that_is_written_last_counts(on: On) -> Result<()> {
     let mut server = on.server().await?;
     let time = now() - 30 * HOUR;
@@ -24,7 +24,7 @@ async fn the_value_that_is_written_last_counts(on: On) -> Result<()> {
         match step {
             "w" => {
                 written += 1;
-                // The others come from ever earlier on: what is written last does not begin last.
+                // Each write has an older sample in `others`, so a block that is written later starts earlier.
                 let earlier = sample(1.0, time - i64::from(written) * 60_000);
                 let wrong = vec![sample(f64::from(written), time)];
                 let others = series(&[("__name__", "others"), ("job", "x")], vec![earlier]);
@@ -43,8 +43,8 @@ async fn the_value_that_is_written_last_counts(on: On) -> Result<()> {
 }
 on_every_store!(the_value_that_is_written_last_counts);
 
-/// A correction that comes with samples of now lies in a block that waits for its window, while what came before and
-/// after it is merged.
+/// A correction arrives together with current samples, so its block is not compacted until its window closes.
+/// Meanwhile, the blocks written before and after it are compacted. The correction must still win.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_correction_among_live_samples_counts() -> Result<()> {
     let mut server = Server::start(Store::Local).await?;
@@ -71,7 +71,7 @@ async fn a_correction_among_live_samples_counts() -> Result<()> {
     server.stop().await
 }
 
-/// Compaction would drop them: who sends them is told.
+/// Compaction would drop these samples, so the server rejects them and tells the sender why.
 #[tokio::test(flavor = "multi_thread")]
 async fn samples_past_their_retention_are_refused() -> Result<()> {
     let mut server = Server::start_with(Store::Local, &[("BONGHWA_RETENTION__DEFAULT__METRICS", "1h")]).await?;

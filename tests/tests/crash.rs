@@ -1,5 +1,5 @@
-//! `kill -9` at random moments under load: after every restart each acked record is there
-//! exactly once, and no record is there twice. The same while the object store fails.
+//! Runs `kill -9` at random moments under load. After every restart, each acked record must be stored exactly once, and
+//! no record may be stored twice. The test also runs with a failing object store.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -44,7 +44,7 @@ struct Run {
     rng: StdRng,
     oracle: Arc<Oracle>,
     server: Server,
-    /// The store whose faults are switched.
+    /// The S3 server into which the test injects faults, if any.
     failing: Option<Arc<S3>>,
 }
 
@@ -57,7 +57,7 @@ impl Run {
     async fn survives(mut self) -> Result<()> {
         let began = Instant::now();
         let wanted = std::env::var("BONGHWA_KILLS").ok().and_then(|k| k.parse().ok()).unwrap_or(KILLS);
-        // Faults are random, so the run continues for a while if one of them has not struck yet.
+        // Faults are random, so the run continues for a while if one kind of fault has not occurred yet.
         let (mut kills, lacks_fault) = (0, |s3: &S3| FAULTS.iter().any(|fault| s3.faults().struck(*fault) == 0));
         while kills < wanted || (kills < 4 * wanted && self.failing.as_deref().is_some_and(lacks_fault)) {
             kills += 1;
@@ -65,7 +65,7 @@ impl Run {
             self.restart().await?;
             self.oracle.check(&self.server.sql()).await.map_err(|e| e.context(format!("after kill {kills}")))?;
         }
-        // From the tail, from blocks, and after an orderly stop.
+        // The loop checked the tail. Now check the records from blocks, and again after a clean stop.
         self.server.flush().await?;
         self.oracle.check(&self.server.sql()).await?;
         self.server.stop().await?;
@@ -79,7 +79,7 @@ impl Run {
         self.server.stop().await
     }
 
-    /// Load and flushes, cut off by SIGKILL.
+    /// Runs writes and flushes, and interrupts them with SIGKILL.
     async fn burst(&mut self, round: u64) -> Result<()> {
         if let Some(s3) = &self.failing {
             s3.faults().set(match self.rng.random_range(0..4) {
@@ -103,7 +103,7 @@ impl Run {
         load.end().await
     }
 
-    /// Flushes all the time, so that many kills hit one half done.
+    /// Flushes continuously, so that many kills interrupt a flush.
     fn flushes(&mut self) -> tokio::task::JoinHandle<()> {
         let http = self.server.http().clone();
         let url = self.server.url("/admin/flush");
@@ -111,7 +111,7 @@ impl Run {
         tokio::spawn(async move {
             loop {
                 wait::moment(pause).await;
-                // It may fail: the store may, and the server is about to die.
+                // Ignore errors: the store may fail, and the server is about to be killed.
                 let _ = http.post(&url).send().await;
             }
         })

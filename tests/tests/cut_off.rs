@@ -1,4 +1,4 @@
-//! Nodes that are cut off from meta go on, and say what they cannot know.
+//! Nodes that cannot reach meta keep working, and report that their answers may be incomplete.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use serde_json::json;
 
 const LONG: Duration = Duration::from_secs(60);
 
-/// The rows that a count finds, and what the answer says is left out.
+/// Returns the number of log rows, and the response header that says which data may be missing.
 async fn ask(nodes: &Nodes) -> Result<(i64, Option<String>)> {
     let request = nodes.querier.http().post(nodes.querier.url("/api/v1/sql"));
     let answer = request.json(&json!({ "query": "SELECT count(*) AS n FROM logs" })).send().await?;

@@ -1,4 +1,4 @@
-//! The demo's shop fills a server with all three signals and shows answers and an alarm.
+//! The demo's shop sends all three signals to a server. The demo then shows query results and an alarm.
 
 use std::process::{Command, Stdio};
 

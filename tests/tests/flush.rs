@@ -22,7 +22,7 @@ async fn answers_stay_the_same_through_flushes(on: On) -> Result<()> {
         let questions = data.questions();
         ask(&server.sql(), &questions, "before the flush").await?;
         if let Store::S3(s3) = &store {
-            // Slow, so that many answers fall into the flush.
+            // Slow the store down, so that many queries run during the flush.
             s3.faults().set(FaultMix::slow(Duration::from_millis(60)));
         }
         let flush = tokio::spawn(server.http().post(server.url("/admin/flush")).send());
@@ -45,7 +45,7 @@ async fn answers_stay_the_same_through_flushes(on: On) -> Result<()> {
 async fn answers_stay_the_same_through_a_restart(on: On) -> Result<()> {
     let mut server = on.server().await?;
     let mut data = Data::new(seed::draw("restart"));
-    // Half of it in blocks, half of it not.
+    // Flush only the first half of the data to blocks.
     data.send(&server).await?;
     server.flush().await?;
     data.send(&server).await?;

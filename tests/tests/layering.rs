@@ -1,6 +1,6 @@
-//! The direction of dependencies: `bonghwa -> roles -> {query, replog, cluster} -> {block,
-//! wire, ring} -> protocol -> model`. Roles never see each other; RocksDB only what hosts a
-//! log, DataFusion only what answers queries.
+//! Checks the direction of dependencies: `bonghwa -> roles -> {query, replog, cluster} -> {block, wire, ring} ->
+//! protocol -> model`. Roles never depend on each other. Only crates that host a log may use RocksDB, and only crates
+//! that answer queries may use DataFusion.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
@@ -9,10 +9,10 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
 const ROLES: [&str; 7] = ["distributor", "ingester", "meta", "querier", "ruler", "compactor", "scraper"];
-/// Crates that nothing of the product may depend on.
+/// No product crate may depend on these crates.
 const TOOLS: [&str; 5] = ["testkit", "sim", "xtask", "tests", "benches"];
 
-/// The layers from the top; a crate sees only what lies in layers below its own.
+/// The layers, from top to bottom. A crate may depend only on crates in lower layers.
 const LAYERS: [&[&str]; 9] = [
     &["bonghwa", "console"],
     &ROLES,
@@ -25,15 +25,15 @@ const LAYERS: [&[&str]; 9] = [
     &["model", "seam"],
 ];
 
-/// Exceptions from the layers, each with its reason.
+/// Dependencies that are allowed despite the layers, each with its reason.
 const ALSO: [(&str, &str); 2] = [
-    // The ring of partitions is a part of what a role knows of the cluster; query reads its catalog.
+    // `query` reads the catalog from `cluster`, which holds a role's view of the cluster, including the ring.
     ("query", "cluster"),
-    // The pages of the binary show what a role knows.
+    // The binary's web pages show the state of its roles.
     ("bonghwa", "console"),
 ];
 
-/// External crates that only some crates may have: (dependency, who).
+/// External crates with restricted use. Each entry has the dependency and the crates that may use it.
 const RESERVED: [(&str, &[&str]); 4] = [
     ("rocksdb", &["replog"]),
     ("openraft", &["replog", "ingester", "meta"]),
@@ -45,7 +45,7 @@ const RESERVED: [(&str, &[&str]); 4] = [
 const PURE: [&str; 7] = ["model", "timeseries", "wire", "ring", "promql", "logql", "traceql"];
 const IMPURE: [&str; 7] = ["tokio", "hyper", "axum", "tonic", "reqwest", "object_store", "rocksdb"];
 
-/// Workspace crate (without the `bonghwa-` prefix) -> its normal dependencies, prefix removed too.
+/// Maps each workspace crate to its normal dependencies. All names are without the `bonghwa-` prefix.
 fn dependencies() -> Result<BTreeMap<String, BTreeSet<String>>> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output = Command::new(cargo)
@@ -91,7 +91,7 @@ fn dependencies_point_down() -> Result<()> {
     Ok(())
 }
 
-/// The binary beside them opens the one store of a node, which both share.
+/// The binary may also depend on `replog`, because it opens the node's single log store, which both roles share.
 #[test]
 fn only_ingester_and_meta_see_the_replicated_log() -> Result<()> {
     for (name, dependencies) in dependencies()? {
@@ -125,7 +125,8 @@ fn pure_crates_have_no_io() -> Result<()> {
     Ok(())
 }
 
-/// The features of each package. Those for build scripts are not told apart, because `cargo tree` shows only some.
+/// Returns the enabled features of each package. Features enabled for build scripts are merged with the others, because
+/// `cargo tree` shows only some of them.
 fn features(of: &[&str]) -> Result<BTreeMap<String, BTreeSet<String>>> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output = Command::new(cargo)
@@ -142,12 +143,12 @@ fn features(of: &[&str]) -> Result<BTreeMap<String, BTreeSet<String>>> {
     Ok(features)
 }
 
-/// Otherwise the tests compile a dependency again that the server's build has compiled, and all that stands on it.
+/// An extra feature would make the test build recompile that dependency, and every crate that depends on it.
 #[test]
 fn tests_add_no_features_to_the_servers_dependencies() -> Result<()> {
     let workspace = features(&["--workspace", "--edges", "normal,build,dev"])?;
     for package in ["bonghwa", "bonghwa-benches", "bonghwa-sim"] {
-        // As `cargo xtask` builds them.
+        // Select the packages in the same way as `cargo xtask` does.
         let alone = features(&["--package", "bonghwa", "--package", package, "--edges", "normal,build"])?;
         let other: Vec<&str> =
             alone.keys().filter(|name| alone.get(*name) != workspace.get(*name)).map(String::as_str).collect();

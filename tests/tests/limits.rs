@@ -1,4 +1,4 @@
-//! What a tenant's series may be: samples of others are rejected with the reason, and the rest is kept.
+//! Tests the limits on a tenant's series. Samples over a limit are rejected with a reason, and the others are stored.
 
 use anyhow::{Result, ensure};
 use bonghwa_testkit::{Server, Store};
@@ -6,13 +6,13 @@ use bonghwa_tests::prometheus::messages::{Series, sample, series};
 use bonghwa_tests::prometheus::{now, write};
 use serde_json::Value;
 
-/// Some series with a label `n`, each with a sample.
+/// Returns one series for each number, with the number in the label `n` and with one sample.
 fn numbered(numbers: std::ops::Range<u32>) -> Vec<Series> {
     let one = |n: u32| series(&[("__name__", "m"), ("job", "x"), ("n", &n.to_string())], vec![sample(1.0, now())]);
     numbers.map(one).collect()
 }
 
-/// How many series of a name a tenant has.
+/// Returns how many series with this metric name a tenant has.
 async fn count(server: &Server, tenant: &str, name: &str) -> Result<String> {
     let request = server.http().get(server.url("/api/v1/query")).query(&[("query", format!("count({name})"))]);
     let answer: Value = request.header("x-scope-orgid", tenant).send().await?.json().await?;
@@ -40,7 +40,7 @@ async fn new_series_beyond_the_limit_are_rejected_and_known_ones_go_on() -> Resu
         r#"bonghwa_distributor_discarded_items_total{reason="too_many_series",signal="metrics",tenant="shop"} 20"#;
     ensure!(metrics.contains(counted), "{metrics}");
 
-    // An operator lets it have more.
+    // An operator raises the tenant's limit.
     let raised = server.http().put(server.url("/admin/limits/shop")).body(r#"{"metrics_active_series": 110}"#);
     ensure!(raised.send().await?.status() == 200);
     let (status, said) = write(&server, Some("shop"), numbered(100..120)).await?;
@@ -79,7 +79,7 @@ async fn labels_of_a_tenant_are_few_and_short() -> Result<()> {
         let (status, said) = write(&server, Some("shop"), vec![bad.clone(), with(29)]).await?;
         ensure!(status == 400 && said.contains(setting) && said.contains("1 of 2 data points"), "{status} {said}");
         ensure!(count(&server, "shop", "m").await? == "1", "the valid rest is kept");
-        // That of names is one for all.
+        // Only the limit on the length of label names also applies to requests without a tenant.
         let (status, said) = write(&server, None, vec![bad]).await?;
         ensure!(status == if setting.contains("1024") { 400 } else { 204 }, "without a tenant: {status} {said}");
     }

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use bonghwa_testkit::tools;
 use serde_yaml_ng::Value;
 
-/// The comment and the type of a field, in a struct or a protobuf message.
+/// Returns the comment and the type of a field in a struct or a protobuf message.
 fn field<'a>(source: &'a str, owner: &str, name: &str) -> Option<(String, &'a str)> {
     let (_, rest) = ["struct", "message"].iter().find_map(|kind| source.split_once(&format!("{kind} {owner} {{")))?;
     let mut comment = Vec::new();
@@ -23,7 +23,7 @@ fn field<'a>(source: &'a str, owner: &str, name: &str) -> Option<(String, &'a st
     None
 }
 
-/// A table of a section's keys, and then its sections.
+/// Renders the table of a section's keys, followed by the tables of its subsections.
 fn tables(source: &str, owner: &str, prefix: &str, defaults: &Value) -> Result<String> {
     let (mut rows, mut sections) = (String::new(), String::new());
     for (name, value) in defaults.as_mapping().context("no section")? {

@@ -1,4 +1,4 @@
-//! What heads hold stays within bounds while blocks cannot be written, whoever floods.
+//! The memory of the heads must stay within its limit while blocks cannot be written, even under a flood of writes.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ const HEADS: u64 = 4 << 20;
 const ROWS: usize = 200;
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Memory of all heads, by the server's own account.
+/// Returns the memory of all heads, as the server reports it.
 async fn held(server: &Server) -> Result<u64> {
     let text = server.http().get(server.url("/metrics")).send().await?.error_for_status()?.text().await?;
     let line = text.lines().find_map(|line| line.strip_prefix("bonghwa_ingester_head_bytes "));
@@ -57,7 +57,7 @@ async fn a_flood_of_one_signal_leaves_room_for_others() -> Result<()> {
     });
     acked += again.await?;
     server.flush().await?;
-    // What is flushed has its grace only where there is room: a quarter of what heads may hold.
+    // Flushed records stay in memory for the grace period only while the heads use under a quarter of their limit.
     wait::until("flushed records go", DEADLINE, || async {
         match held(&server).await.map_err(|error| error.to_string())? {
             held if held <= HEADS / 4 => Ok(()),

@@ -1,5 +1,4 @@
-//! What an operator does: recreates a lost catalog, inspects a block, limits a tenant,
-//! looks at the node's pages.
+//! Tests operator tasks: rebuilding a lost catalog, inspecting a block, limiting a tenant, and viewing a node's pages.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -23,7 +22,7 @@ async fn a_lost_catalog_comes_back_from_its_blocks(on: On) -> Result<()> {
     }
     server.stop().await?;
     fs::remove_dir_all(server.data_dir().join("log"))?;
-    // As a crash between upload and commit leaves it: a block whose records another one has too.
+    // Simulate a crash between upload and commit, which leaves a block with the same records as another block.
     let blocks = blocks(&server.objects())?;
     let block = blocks.iter().find(|b| b.components().any(|c| c.as_os_str() == "logs")).context("no block of logs")?;
     let name = block.file_name().and_then(|n| n.to_str()).context("no name")?;
@@ -47,7 +46,7 @@ async fn a_lost_catalog_comes_back_from_its_blocks(on: On) -> Result<()> {
     server.stop().await
 }
 
-/// A start beside the blocks of a lost catalog ends with a sentence that says what to do.
+/// Checks that the server refuses to start with blocks but no catalog, and that its log says what to do.
 async fn refused_start(server: &mut Server) -> Result<()> {
     ensure!(server.restart().await.is_err(), "an empty catalog was started beside blocks");
     let log = server.log_tail();
@@ -142,7 +141,7 @@ async fn a_tenant_beyond_its_rate_is_told_when_to_come_back() -> Result<()> {
     let send = async |tenant: Option<&str>| -> Result<Response> {
         let request = server.http().post(format!("{}/v1/logs", server.otlp_http())).body(batch.body.clone());
         let request = request.header("content-type", "application/x-protobuf");
-        // The same bytes under another name are other records.
+        // With a new idempotency key, the server does not drop a repeated body as a duplicate.
         let name = sent.fetch_add(1, Ordering::Relaxed).to_string();
         let request = tenant.into_iter().fold(request, |r, t| r.header("x-scope-orgid", t));
         Ok(request.header("idempotency-key", name).send().await?)

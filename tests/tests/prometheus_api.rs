@@ -17,7 +17,7 @@ const STALE_NAN: u64 = 0x7ff0_0000_0000_0002;
 const TRACE: &str = "0123456789abcdef0123456789abcdef";
 const SPAN: &str = "0123456789abcdef";
 
-/// A histogram and a counter with exemplars, as OTLP; times in Unix milliseconds.
+/// Builds an OTLP request with a histogram and a counter that have exemplars. `time` is in Unix milliseconds.
 fn otlp_with_exemplars(time: i64) -> Value {
     let nanos = |millis: i64| (millis * 1_000_000).to_string();
     let exemplar = |value: f64, before: i64, route: &str| {
@@ -258,7 +258,7 @@ async fn the_server_tells_of_itself() -> Result<()> {
     let started = info["data"]["startTime"].as_str().unwrap_or_default();
     ensure!(started.starts_with("20") && started.ends_with('Z') && info["data"]["CWD"].is_string(), "{info}");
     let (_, build) = ask(&server, "/api/v1/status/buildinfo", &[]).await?;
-    // Grafana takes it for Prometheus: rules are edited only where it says `Grafana Mimir`.
+    // Grafana treats this server as Prometheus. It allows editing rules only if `application` is `Grafana Mimir`.
     ensure!(build["data"]["application"] == "Bonghwa" && build["data"]["version"] == "3.0.0", "{build}");
     let answer = server.http().post(server.url("/api/v1/admin/tsdb/snapshot")).send().await?;
     let (status, said) = (answer.status().as_u16(), answer.text().await?);
@@ -272,7 +272,7 @@ async fn delete(server: &Server, parameters: &[(&str, &str)]) -> Result<(u16, St
     Ok((answer.status().as_u16(), answer.text().await?))
 }
 
-/// Times of a series' samples as they are found, in milliseconds.
+/// Returns the timestamps of the samples that a selector finds, in milliseconds.
 async fn times_of(server: &Server, selector: &str) -> Result<Vec<i64>> {
     let result = instant(server, &format!("{selector}[1h]")).await?;
     let pairs = result.iter().flat_map(|one| one["values"].as_array().into_iter().flatten());
@@ -290,7 +290,7 @@ async fn series_are_deleted_from_a_range_of_time(on: On) -> Result<()> {
     let request = server.http().post(server.url("/v1/metrics")).json(&otlp_with_exemplars(end));
     ensure!(request.send().await?.status() == 200, "OTLP was not taken");
     server.flush().await?;
-    // Some lies in a block and some in the tail.
+    // Some samples are in a block, and some are in the tail.
     let late: Vec<_> = times.iter().map(|time| sample(2.0, time + 5_000)).collect();
     store(&server, vec![series(&[("__name__", "a"), ("job", "x"), ("pod", "1")], late)]).await?;
 
@@ -309,7 +309,7 @@ async fn series_are_deleted_from_a_range_of_time(on: On) -> Result<()> {
         "{deletes}"
     );
     ensure!(times_of(&server, "b").await?.is_empty());
-    // What is written again is seen, whether the deletes are carried out yet or not.
+    // Samples that are written after the delete must be visible, both before and after compaction applies it.
     let again: Vec<_> = times[..4].iter().map(|time| sample(3.0, *time)).collect();
     store(&server, vec![series(&[("__name__", "b"), ("job", "x"), ("pod", "1")], again)]).await?;
     for place in ["at once", "after compaction"] {
@@ -344,7 +344,7 @@ async fn series_are_deleted_from_a_range_of_time(on: On) -> Result<()> {
 }
 on_every_store!(series_are_deleted_from_a_range_of_time);
 
-/// Of several tenants only those lose series whose name a matcher selects.
+/// If a delete request names several tenants, it affects only the tenants whose names a matcher selects.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_delete_leaves_tenants_alone_that_are_not_selected() -> Result<()> {
     let mut server = Server::start(Store::Local).await?;
@@ -374,7 +374,7 @@ async fn a_delete_leaves_tenants_alone_that_are_not_selected() -> Result<()> {
     server.stop().await
 }
 
-/// What a query is refused with.
+/// Runs a query that must be rejected, and returns the error message.
 async fn refused(server: &Server, path: &str, parameters: &[(&str, &str)]) -> Result<String> {
     let (status, answer) = ask(server, path, parameters).await?;
     ensure!(status == 422 && answer["errorType"] == "execution", "{parameters:?}: {status} {answer}");
@@ -426,7 +426,7 @@ async fn running(server: &Server) -> Result<i64> {
 #[tokio::test(flavor = "multi_thread")]
 async fn whoever_leaves_ends_the_query() -> Result<()> {
     let mut server = On::Local.server().await?;
-    // Hours of computing without a sample.
+    // This query would compute for hours, although it reads no samples.
     let query = "quantile_over_time(0.5, vector(time())[7d:1s])";
     let range = [("query", query), ("start", "0"), ("end", "10000"), ("step", "1")];
     let started = std::time::Instant::now();
@@ -453,11 +453,11 @@ async fn whoever_leaves_ends_the_query() -> Result<()> {
     .await?;
     asking.abort();
     wait::until("the query has ended", Duration::from_secs(10), idle).await?;
-    // Its threads, too: the server stops at once.
+    // The query's threads must have ended too, so that the server stops at once.
     server.stop().await
 }
 
-/// Three series of 300 samples, one a second up to `end`.
+/// Stores three series with 300 samples each, one per second up to `end`.
 async fn store_three(server: &Server, end: i64) -> Result<()> {
     let samples = |n: i64| (0..300).map(|at| sample((n * at) as f64, end - at * 1_000)).collect::<Vec<_>>();
     store(server, (0..3).map(|n| series(&[("__name__", "three"), ("n", &n.to_string())], samples(n))).collect()).await
@@ -476,7 +476,7 @@ async fn stats_are_counted_as_prometheus_counts_them() -> Result<()> {
         let samples = &answer["data"]["stats"]["samples"];
         ensure!(samples["totalQueryableSamples"] == of_a_step, "{query}: {answer}");
         let range = [("query", query), ("start", &start), ("end", &end_text), ("step", "10")];
-        // The second time all steps but the newest may be kept, and take no sample again.
+        // In the second run, all steps but the newest may come from the results cache. Those steps read no samples.
         for caching in ["no-store", "max-age=0"] {
             let request = server.http().get(server.url("/api/v1/query_range")).header("cache-control", caching);
             let answer: Value = request.query(&range).query(&[("stats", "all")]).send().await?.json().await?;
@@ -524,7 +524,7 @@ async fn large_answers_are_compressed_for_who_accepts_it() -> Result<()> {
     ensure!(unpacked == whole, "{}", String::from_utf8_lossy(&unpacked));
     let (coding, packed) = get("/api/v1/query", "gzip, deflate, br, zstd").await?;
     ensure!(coding.as_deref() == Some("zstd") && zstd::decode_all(&packed[..])? == whole, "{coding:?}");
-    // The server's own metrics too; small answers stay as they are.
+    // `/metrics` is compressed too. Small responses are not compressed.
     ensure!(get("/metrics", "gzip").await?.0.as_deref() == Some("gzip"), "metrics are not compressed");
     ensure!(get("/api/v1/status/buildinfo", "gzip").await?.0.is_none(), "a small answer is compressed");
     server.stop().await

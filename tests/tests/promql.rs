@@ -1,12 +1,12 @@
-//! PromQL over HTTP, on OTLP metrics whose values are known: the same answers before, across and after
-//! a flush; what is wrong with a query is said.
+//! Tests PromQL over HTTP on OTLP metrics with known values. The results must be the same before, across and after a
+//! flush. An invalid query must get an error that explains the problem.
 
 use anyhow::{Context, Result, ensure};
 use bonghwa_testkit::{Generator, Server};
 use bonghwa_tests::{On, on_every_store};
 use serde_json::{Value, json};
 
-/// Samples of each series, 15 s apart.
+/// The number of samples in each series. They are 15 s apart.
 const SAMPLES: i64 = 41;
 const STEP_S: i64 = 15;
 
@@ -17,7 +17,7 @@ struct Data {
 
 impl Data {
     fn new() -> Self {
-        // On a whole minute, so that steps of subqueries are known.
+        // The data starts on a whole minute, so that subquery steps fall at predictable times relative to the samples.
         Data { start: ((Generator::now() / 1_000_000_000 - 3600) / 60 * 60) as i64 }
     }
 
@@ -25,7 +25,7 @@ impl Data {
         self.start + (SAMPLES - 1) * STEP_S
     }
 
-    /// A request with the samples of these numbers: two instances of a service.
+    /// Builds an OTLP request for two instances of a service. `numbers` selects the samples by index.
     fn request(&self, numbers: std::ops::Range<i64>) -> Value {
         let resource = |instance: &str| {
             json!([
@@ -91,7 +91,7 @@ impl Data {
     }
 }
 
-/// Asks an API under a prefix; status and body.
+/// Sends a GET request to `path`, which may have an API prefix. Returns the status and the JSON body.
 async fn ask(server: &Server, path: &str, parameters: &[(&str, String)]) -> Result<(u16, Value)> {
     let answer = server.http().get(server.url(path)).query(parameters).send().await?;
     let status = answer.status().as_u16();
@@ -105,7 +105,7 @@ async fn instant(server: &Server, query: &str, time: i64) -> Result<Value> {
     Ok(body["data"]["result"].clone())
 }
 
-/// The numbers of a vector, in order, with the label that tells them apart.
+/// Returns the value of `label` and the sample value for each series of an instant vector, in order.
 fn shown(result: &Value, label: &str) -> Vec<(String, f64)> {
     let series = result.as_array().into_iter().flatten();
     let one = |series: &Value| {
@@ -119,7 +119,7 @@ async fn check(server: &Server, data: &Data) -> Result<()> {
     let end = data.end();
     let last = SAMPLES - 1;
     let n = last as f64;
-    // A query at the time of the last sample, the label that tells series apart, and their values.
+    // Each case has a query, the label that identifies its series, and their values at the time of the last sample.
     for (query, label, expected) in [
         ("sum by (job) (rate(http_requests_total[1m]))", "job", vec![("eu/shop", 6.0)]),
         ("http_requests_total{http_route=\"/cart\"}", "instance", vec![("a", 30.0 * n), ("b", 60.0 * n)]),
@@ -199,7 +199,7 @@ async fn answers_are_the_same_before_and_after_a_flush(on: On) -> Result<()> {
     data.send(&server, 0..half).await?;
     server.flush().await?;
     data.send(&server, half..SAMPLES).await?;
-    // Half of it lies in a block, half in the tail.
+    // Half of the samples are in a block, and half are in the tail.
     check(&server, &data).await?;
     check_lists(&server).await?;
     server.flush().await?;
@@ -211,7 +211,7 @@ on_every_store!(answers_are_the_same_before_and_after_a_flush);
 
 type Parameters = &'static [(&'static str, &'static str)];
 
-/// Requests that get no answer: parameters, status, words of the sentence that says why.
+/// Requests that must fail. Each has an endpoint, parameters, the expected status, and a part of the error message.
 const REFUSED: [(&str, Parameters, u16, &str); 12] = [
     ("query", &[], 400, "query"),
     ("query", &[("query", "sum(")], 400, "1:5: parse error"),
@@ -237,7 +237,7 @@ async fn what_is_wrong_is_said() -> Result<()> {
         let told = body["status"] == "error" && body["errorType"] == "bad_data" && sentence.contains(word);
         ensure!(found == status && told, "{path} {parameters:?}: {found} {body}");
     }
-    // What Grafana asks to see whether the source is there.
+    // Grafana sends this query as the health check of a data source.
     let (_, health) = ask(&server, "/api/v1/query", &[("query", "1+1".to_owned()), ("time", "1".to_owned())]).await?;
     ensure!(health["data"] == json!({ "resultType": "scalar", "result": [1, "2"] }), "{health}");
     let form = server.http().post(server.url("/api/v1/query")).form(&[("query", "vector(3)")]).send().await?;

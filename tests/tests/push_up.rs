@@ -1,4 +1,4 @@
-//! Services that push with the real OpenTelemetry SDK: who is killed is down soon, without scraping.
+//! Services push metrics with the real OpenTelemetry SDK. A killed service must soon show as down, without scraping.
 
 use std::time::Duration;
 
@@ -9,9 +9,9 @@ use bonghwa_tests::{On, on_every_store};
 use serde_json::json;
 
 const DEADLINE: Duration = Duration::from_secs(60);
-/// The instances by name, and whether they are up.
+/// A query that shows for each instance whether it is up.
 const INSTANCES: &str = "up{bonghwa_source='otlp', job='pushed'}";
-/// Services of which nothing is up.
+/// A query for the services that have no instance up.
 const DOWN: &str = "max by (job) (up{bonghwa_source='otlp'}) == 0";
 
 async fn values(server: &Server, query: &str) -> Result<Vec<(String, String)>> {
@@ -23,7 +23,7 @@ async fn values(server: &Server, query: &str) -> Result<Vec<(String, String)>> {
     Ok(values)
 }
 
-/// Waits until a query answers this, by instance.
+/// Waits until a query returns the expected value for each instance.
 async fn becomes(server: &Server, query: &str, expected: &[(&str, &str)]) -> Result<()> {
     let expected: Vec<_> = expected.iter().map(|(i, v)| ((*i).to_owned(), (*v).to_owned())).collect();
     wait::until(&format!("{query} is {expected:?}"), DEADLINE, || async {
@@ -36,13 +36,14 @@ async fn becomes(server: &Server, query: &str, expected: &[(&str, &str)]) -> Res
 }
 
 async fn an_instance_that_stops_sending_is_down(on: On) -> Result<()> {
-    // The SDK exports once a second; by default nobody is down within a minute.
+    // The SDK exports once per second. Lower the minimum silence, because by default no instance is down within a
+    // minute.
     let environment = [("BONGHWA_METRICS__PUSH_UP__MIN_SILENCE", "1s")];
     let mut server = Server::start_with(on.store().await?, &environment).await?;
     let mut one = Exporter::shop(&server.otlp_http(), "one").await?;
     let mut two = Exporter::shop(&server.otlp_http(), "two").await?;
     becomes(&server, INSTANCES, &[("one", "1"), ("two", "1")]).await?;
-    // How often they send shows after a few times.
+    // The server needs a few exports to learn the export interval of an instance.
     let often = format!("count_over_time({INSTANCES}[5m]) > bool 4");
     becomes(&server, &often, &[("one", "1"), ("two", "1")]).await?;
 
@@ -51,7 +52,7 @@ async fn an_instance_that_stops_sending_is_down(on: On) -> Result<()> {
         becomes(&server, INSTANCES, &[("one", "0"), ("two", "1")]).await.map_err(|error| error.context(place))?;
         server.flush().await?;
     }
-    // What was up before is so in the past.
+    // The killed instance still shows as up at earlier times.
     let was = format!("max_over_time({INSTANCES}[5m])");
     becomes(&server, &was, &[("one", "1"), ("two", "1")]).await?;
     two.kill()?;
@@ -60,7 +61,7 @@ async fn an_instance_that_stops_sending_is_down(on: On) -> Result<()> {
     becomes(&server, INSTANCES, &[("one", "1"), ("two", "0")]).await?;
     becomes(&server, DOWN, &[]).await?;
 
-    // Heartbeats are rows like others.
+    // Heartbeats are ordinary rows in SQL.
     let rows = "SELECT DISTINCT service_name, type, value, attributes['bonghwa_source'] AS source FROM metrics WHERE name = 'up'";
     let rows = server.sql().rows(rows).await?;
     ensure!(rows == [json!({ "service_name": "pushed", "type": "gauge", "value": 1.0, "source": "otlp" })], "{rows:?}");
@@ -81,7 +82,8 @@ async fn where_it_is_off_there_is_none() -> Result<()> {
     server.stop().await
 }
 
-/// Resource attributes are labels without a join; who is up is the same instance whatever else its resource says.
+/// Resource attributes become labels without a join. In `up`, an instance keeps the same identity whatever other
+/// resource attributes it has.
 #[tokio::test(flavor = "multi_thread")]
 async fn all_resource_attributes_may_be_labels() -> Result<()> {
     let environment = [

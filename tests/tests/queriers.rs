@@ -1,4 +1,5 @@
-//! Two queriers share queries: both read, the answer is that of one, and one that dies is done without.
+//! Two queriers share queries. Both must read data, and the result must equal that of a single querier. If one dies,
+//! the other must continue alone.
 
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use bonghwa_testkit::{seed, wait};
 use bonghwa_tests::queriers::{Queriers, metric};
 use bonghwa_tests::questions::{Data, ask};
 
-/// Blocks of each signal; what is sent once more stays in the logs.
+/// The number of flushes, and so of blocks for each signal. One more round of data stays unflushed.
 const FLUSHES: usize = 3;
 const GROUPED: &str = "SELECT service_name, count(*) AS n, max(time) AS last FROM logs GROUP BY 1 ORDER BY 1";
 
@@ -24,7 +25,7 @@ async fn two_queriers_answer_as_one_and_one_goes_on_alone() -> Result<()> {
     data.send(&rest).await?;
     let questions = data.questions();
 
-    // Each knows of the other as soon as its copy of the catalog does.
+    // A querier learns about the other one when its copy of the catalog is updated.
     wait::until("the queriers share a query", Duration::from_secs(30), || async {
         let plan = one.sql().csv(&format!("EXPLAIN {GROUPED}")).await.map_err(|error| error.to_string())?;
         if plan.contains("DistributedExec") { Ok(()) } else { Err(plan) }

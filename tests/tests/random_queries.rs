@@ -1,12 +1,12 @@
-//! Random PromQL over the same data: what the server answers is held against a real Prometheus and against the
-//! reference evaluator of `tests/promql`. Where an answer differs and no listed reason explains it, the smallest query
-//! that shows it is printed with both answers.
+//! Runs random PromQL queries on the server, on a real Prometheus, and on the reference evaluator in `tests/promql`,
+//! all with the same data. If results differ for no listed reason, the test prints the smallest query that shows the
+//! difference, with both results.
 
 use anyhow::Result;
 use bonghwa_testkit::tools;
 use bonghwa_tests::{On, python};
 
-/// The queries of a seed are the same in each run.
+/// Runs the comparison script. The same seed always generates the same queries.
 async fn ask(theirs: std::ffi::OsString, queries: &str, seed: &str, more: &[&str]) -> Result<()> {
     let mut server = On::Local.server().await?;
     let mut args: Vec<std::ffi::OsString> = vec!["--ours".into(), server.url("").into(), "--theirs".into(), theirs];

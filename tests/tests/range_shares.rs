@@ -1,5 +1,5 @@
-//! Queriers share the steps of a range query, or the series of an instant one: the answer is that of one that shares
-//! nothing, whoever is asked, and whatever becomes of the other.
+//! Queriers split a range query by steps, and an instant query by series. The result must equal that of a querier that
+//! works alone, whichever querier gets the query, and even if another querier fails.
 
 use std::time::Duration;
 
@@ -8,9 +8,9 @@ use bonghwa_testkit::{Generator, Server, wait};
 use bonghwa_tests::queriers::{Queriers, metric};
 use serde_json::{Value, json};
 
-/// Seconds from sample to sample, and from step to step.
+/// The sample interval and the query step, in seconds.
 const EVERY: i64 = 60;
-/// Samples of a series: twelve hours.
+/// The number of samples in each series. They cover twelve hours.
 const SAMPLES: i64 = 12 * 60;
 const INSTANCES: usize = 5;
 const RATE: &str = "sum by (instance) (rate(requests_total[5m]))";
@@ -23,7 +23,7 @@ const QUERIES: [&str; 7] = [
     "rate(rpc[10m])",
     "histogram_quantile(1.5, rate(rpc[10m])) or vector(1)",
 ];
-/// Of eleven hours at the end: they are shared by series.
+/// Instant queries over the last eleven hours of the data. Queriers split them by series.
 const INSTANTS: [&str; 5] = [
     "sum(count_over_time(requests_total[11h]))",
     "sum by (instance) (increase(requests_total[11h]))",
@@ -33,10 +33,10 @@ const INSTANTS: [&str; 5] = [
 ];
 const ANSWERED: &str = "bonghwa_query_range_shares_total{outcome=\"answered\"}";
 const FAILED: &str = "bonghwa_query_range_shares_total{outcome=\"failed\"}";
-/// Series that a query may read.
+/// The maximum number of series that a query may read.
 const MOST_SERIES: &str = "30";
 
-/// A counter, a classic and a native histogram of some instances, a sample a minute.
+/// Sends a counter, a classic histogram and a native histogram for several instances, with one sample per minute.
 async fn send(server: &Server, start: i64, numbers: std::ops::Range<i64>) -> Result<()> {
     let nanos = |n: i64| ((start + n * EVERY) * 1_000_000_000).to_string();
     let of = |instance: usize| {
@@ -74,7 +74,7 @@ async fn send(server: &Server, start: i64, numbers: std::ops::Range<i64>) -> Res
     Ok(())
 }
 
-/// The whole body of an answer.
+/// Returns the whole response body of a range query.
 async fn body(server: &Server, query: &str, (start, end): (i64, i64)) -> Result<Value> {
     let step = EVERY.to_string();
     let parameters = [("query", query), ("start", &start.to_string()), ("end", &end.to_string()), ("step", &step)];
@@ -82,14 +82,14 @@ async fn body(server: &Server, query: &str, (start, end): (i64, i64)) -> Result<
     answer.json().await.with_context(|| format!("the answer to {query} is no JSON"))
 }
 
-/// The whole body of an answer at a time.
+/// Returns the whole response body of an instant query.
 async fn instant(server: &Server, query: &str, time: i64) -> Result<Value> {
     let parameters = [("query", query), ("time", &time.to_string())];
     let answer = server.http().get(server.url("/api/v1/query")).query(&parameters).send().await?;
     answer.json().await.with_context(|| format!("the answer to {query} is no JSON"))
 }
 
-/// What a querier answers, which must be what the other does.
+/// Checks that `server` returns the same results as `alone`, the querier that does not split its queries.
 async fn checked(server: &Server, alone: &Server, range: (i64, i64)) -> Result<()> {
     for query in QUERIES {
         let (found, expected) = (body(server, query, range).await?, body(alone, query, range).await?);
@@ -118,12 +118,12 @@ async fn two_queriers_evaluate_as_one_and_one_goes_on_alone() -> Result<()> {
     let range = (start, start + (SAMPLES - 1) * EVERY);
     for hour in 0..SAMPLES / 60 {
         send(&rest, start, hour * 60..(hour + 1) * 60).await?;
-        // The last hour stays in the log.
+        // The last hour stays unflushed.
         if hour % 2 == 0 {
             rest.flush().await?;
         }
     }
-    // Each knows of the other as soon as its copy of the catalog does.
+    // A querier learns about the other one when its copy of the catalog is updated.
     for (querier, query) in [(&one, "sum(requests_total)"), (&two, "count(requests_total)")] {
         wait::until("a query is shared", Duration::from_secs(30), || async {
             let shared = async {
@@ -142,7 +142,7 @@ async fn two_queriers_evaluate_as_one_and_one_goes_on_alone() -> Result<()> {
             instant(querier, query, range.1).await?;
         }
         let shares = metric(querier, ANSWERED).await? - before;
-        // Each of the other two has a slice: who shares nothing works for others all the same.
+        // Both other queriers get a slice. A querier that does not split its own queries still works for others.
         ensure!(shares == 2 * INSTANTS.len() as u64, "{shares} shares of instant queries were answered");
     }
     for querier in [&one, &two] {
@@ -151,7 +151,7 @@ async fn two_queriers_evaluate_as_one_and_one_goes_on_alone() -> Result<()> {
     }
     ensure!(metric(&alone, ANSWERED).await? == 0 && metric(&alone, "bonghwa_queries_shared_total").await? == 0);
 
-    // What is too much of a share is too much of the query: one error, which tells the number.
+    // If one share exceeds a limit, the whole query fails with one error that states the limit.
     let (found, expected) =
         (body(&one, "{__name__=~\".+\"}", range).await?, body(&alone, "{__name__=~\".+\"}", range).await?);
     ensure!(expected["errorType"] == "execution" && found["errorType"] == "execution", "{found} and {expected}");

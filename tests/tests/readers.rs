@@ -1,4 +1,4 @@
-//! Blocks are open: stock DuckDB and pyarrow read every one and count what SQL counts.
+//! Blocks use an open format. Unmodified DuckDB and pyarrow must read every block, and get the same counts as SQL.
 
 use anyhow::{Result, bail};
 use bonghwa_testkit::send::Outcome;
@@ -12,7 +12,7 @@ async fn stock_readers_count_what_sql_counts(on: On) -> Result<()> {
     let mut server = Server::start(store.clone()).await?;
     let mut generator = Generator::new(seed::draw("readers"), 0, Generator::now() - 3_600_000_000_000);
     let sender = server.sender();
-    // Several blocks of a signal, small and larger.
+    // Write several blocks of different sizes for each signal.
     for batches in [1, 20, 3] {
         for signal in Signal::ALL {
             for _ in 0..batches {

@@ -1,5 +1,5 @@
-//! What was released stays: this version opens the data of each release, and offers all that the release offered.
-//! `tests/released` has both, by the release's commit.
+//! Tests backward compatibility. This version must open the data of each release, and offer every interface that the
+//! release offered. `tests/released` holds the data and the list of interfaces, named after the release's commit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -12,7 +12,7 @@ use bonghwa_tests::prometheus;
 use bonghwa_tests::questions::Data;
 use serde_json::{Value, json};
 
-/// The files of all releases whose names begin so.
+/// Returns the files in `tests/released` whose names start with `kind`.
 fn released(kind: &str) -> Result<Vec<PathBuf>> {
     let files = fs::read_dir(tools::tests_dir().join("released"))?;
     let mut paths = files.map(|file| Ok(file?.path())).collect::<Result<Vec<PathBuf>>>()?;
@@ -21,7 +21,7 @@ fn released(kind: &str) -> Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// Asks all questions of a data directory's `expected.json`, and names those with a wrong answer.
+/// Runs all queries in a data directory's `expected.json`, and reports those with a wrong answer.
 async fn ask(server: &Server, expected: &Value, when: &str) -> Result<()> {
     let mut wrong = String::new();
     for (question, right) in expected["answers"].as_object().context("no answers")? {
@@ -37,7 +37,7 @@ async fn ask(server: &Server, expected: &Value, when: &str) -> Result<()> {
     Ok(())
 }
 
-/// The answer to `TENANT: QUERY`.
+/// Runs a question of the form `TENANT: QUERY`, and returns the answer.
 async fn query(server: &Server, questions: &Value, question: &str) -> Result<Value> {
     let (tenant, query) = question.split_once(": ").context("a question without a tenant")?;
     let request = if questions["sql"].as_array().context("no SQL")?.iter().any(|sql| sql == query) {
@@ -52,7 +52,7 @@ async fn query(server: &Server, questions: &Value, question: &str) -> Result<Val
     Ok(rounded(answer.pointer("/data/result").unwrap_or(&answer)))
 }
 
-/// Samples of PromQL with ten digits: the order in which series are added up changes the last ones.
+/// Rounds PromQL sample values to ten digits, because the order in which series are summed changes the last digits.
 fn rounded(answer: &Value) -> Value {
     let mut answer = answer.clone();
     let series = answer.as_array_mut().into_iter().flatten();
@@ -73,7 +73,7 @@ async fn trace(server: &Server, id: &str) -> Result<Value> {
     spans(Some(&scopes.flat_map(|scope| list(&scope, "spans")).collect()))
 }
 
-/// Spans by their ids. `expected.json` has each as a text.
+/// Maps span ids to spans. `expected.json` stores each span as a JSON string.
 fn spans(spans: Option<&Vec<Value>>) -> Result<Value> {
     let mut by_id = BTreeMap::new();
     for span in spans.context("no spans")? {
@@ -127,7 +127,7 @@ async fn everything_that_a_release_offered_is_still_offered() -> Result<()> {
     offered.extend(rights.lines().filter_map(|line| Some(format!("route: {}", line.split_whitespace().last()?))));
     metrics_and_columns(&mut offered).await?;
 
-    // What a release adds to `tests/released`.
+    // Write the list of this version's interfaces. Each release adds this file to `tests/released`.
     let surface = Path::new(env!("CARGO_TARGET_TMPDIR")).join("surface.txt");
     fs::write(&surface, offered.iter().map(|line| format!("{line}\n")).collect::<String>())?;
     println!("this version's surface is in {}", surface.display());
@@ -145,7 +145,7 @@ async fn run(args: &[&str]) -> Result<String> {
     tools::run(&args).await
 }
 
-/// A command, its flags and the commands below it, as `--help` lists them.
+/// Adds a command, its flags and its subcommands to `offered`, as `--help` lists them.
 async fn commands(offered: &mut BTreeSet<String>, command: &[&str]) -> Result<()> {
     let help = run(&[command, &["--help"]].concat()).await?;
     let name = if command.is_empty() { "bonghwa".to_owned() } else { command.join(" ") };
@@ -161,7 +161,7 @@ async fn commands(offered: &mut BTreeSet<String>, command: &[&str]) -> Result<()
     Ok(())
 }
 
-/// The keys of the configuration, with their sections.
+/// Adds the configuration keys to `offered`, each prefixed with its section.
 fn keys(offered: &mut BTreeSet<String>, section: &str, value: &Value) {
     for (key, value) in value.as_object().into_iter().flatten() {
         let key = if section.is_empty() { key.clone() } else { format!("{section}.{key}") };
@@ -170,7 +170,8 @@ fn keys(offered: &mut BTreeSet<String>, section: &str, value: &Value) {
     }
 }
 
-/// These appear in `/metrics` with an event that the test does not cause. Their names must be in the program.
+/// These metrics appear in `/metrics` only after events that the test does not cause. So the test only checks that the
+/// program contains their names.
 const RARE: [&str; 13] = [
     "bonghwa_auth_file_broken",
     "bonghwa_auth_refused_total",
@@ -187,7 +188,8 @@ const RARE: [&str; 13] = [
     "bonghwa_scraper_skipped_scrapes_total",
 ];
 
-/// The metrics of a server that has received, scraped, flushed, compacted and answered; and its SQL columns.
+/// Adds a server's metric names and SQL columns to `offered`. The server first receives, scrapes, flushes, compacts and
+/// queries data, so that its metrics appear.
 async fn metrics_and_columns(offered: &mut BTreeSet<String>) -> Result<()> {
     let target = Pages::start().await?;
     target.set("/metrics", "text/plain", "a 1\n");
@@ -205,7 +207,7 @@ async fn metrics_and_columns(offered: &mut BTreeSet<String>) -> Result<()> {
         ],
     )
     .await?;
-    // A record of yesterday, in a block of its own: the compaction finds something to do. The other one is refused.
+    // The first record is a day old and gets its own block, so that compaction has work. The second record is rejected.
     for time in [Generator::now() - 86_400_000_000_000, u64::MAX] {
         let log =
             json!({ "resourceLogs": [{ "scopeLogs": [{ "logRecords": [{ "timeUnixNano": time.to_string() }] }] }] });
@@ -217,7 +219,7 @@ async fn metrics_and_columns(offered: &mut BTreeSet<String>) -> Result<()> {
     server.flush().await?;
     server.compact().await?;
     for _ in 0..2 {
-        // The second one finds the blocks in the cache.
+        // The second query finds the blocks in the cache.
         server.sql().rows("SELECT max(body) FROM logs").await?;
     }
 

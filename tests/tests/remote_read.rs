@@ -1,5 +1,5 @@
-//! Remote read: samples and streams of chunks come back as they were written; a real Prometheus reads from
-//! here, and streams the same chunks itself.
+//! Tests remote read. Samples and streamed chunks must be returned as they were written. A real Prometheus must be able
+//! to read from Bonghwa, and both must stream the same chunks.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ const DEADLINE: Duration = Duration::from_secs(60);
 const STALE_NAN: u64 = 0x7ff0_0000_0000_0002;
 const PATH: &str = "/api/v1/read";
 
-/// Samples of every kind of distance and value.
+/// Returns samples with widely varying intervals and values.
 fn uneven(start: i64) -> Vec<Sample> {
     let distances = [15_000, 15_000, 15_001, 14_990, 15_000, 30_000, 1, 600_000, 1, 90_000, 15_000];
     let values = [0.0, 1.0, 1.0, -1.5, 1e300, f64::MIN_POSITIVE, f64::INFINITY, f64::from_bits(STALE_NAN), 12.0];
@@ -82,7 +82,7 @@ async fn check(server: &Server, start: i64) -> Result<()> {
     let second = by_series(&of_query(1));
     ensure!(read_xor(&second[&name("a")][0].data)? == bits(&sent[10..20]), "{second:?}");
 
-    // Native histograms come as samples, also where chunks are preferred.
+    // Native histograms are returned as samples, even if the client prefers chunks.
     let latency = || vec![query(start, end, &[(0, "__name__", "latency")])];
     let found = samples(http, &url, latency()).await?;
     ensure!(found.results[0].timeseries[0].histograms == [native(start), native(start + 1_000)], "{found:?}");
@@ -150,7 +150,7 @@ async fn what_is_wrong_is_said() -> Result<()> {
     server.stop().await
 }
 
-/// Numbers of a vector of one series.
+/// Returns the value of an instant vector that has exactly one series.
 fn only(result: &[Value]) -> Option<f64> {
     match result {
         [one] => one["value"][1].as_str()?.parse().ok(),
@@ -187,7 +187,7 @@ remote_read: [{{ url: {}, read_recent: true }}]
     server.stop().await
 }
 
-/// Prometheus scrapes itself and sends it here: for the same time both stream the same bits.
+/// Prometheus scrapes itself and writes the samples to Bonghwa. Both must stream identical chunks for the same range.
 #[tokio::test(flavor = "multi_thread")]
 async fn prometheus_streams_the_same_chunks() -> Result<()> {
     let mut server = On::Local.server().await?;
@@ -229,14 +229,14 @@ remote_write: [{{ url: {}, queue_config: {{ batch_send_deadline: 200ms }} }}]
             let read: Vec<_> = chunks.iter().map(|chunk| read_xor(&chunk.data)).collect::<Result<_>>()?;
             Ok(read.concat())
         };
-        // It may have been asked in the middle of a scrape.
+        // Prometheus may have answered in the middle of a scrape, so it may have fewer samples.
         let (there, here) = (read(theirs)?, read(ours)?);
         ensure!(here.starts_with(&there), "{name}: other samples");
         if let ([theirs], [ours]) = (&theirs[..], &ours[..])
             && there.len() == here.len()
         {
             compared += 1;
-            // Prometheus leaves an empty byte behind where its bits end with one.
+            // Prometheus may append a zero byte when its bit stream ends on a byte boundary.
             let rest = theirs.data.strip_prefix(&ours.data[..]);
             same += usize::from(matches!(rest, Some([] | [0])));
         }

@@ -1,5 +1,5 @@
-//! Remote write: requests of both versions come back from SQL with every field, from the tail and from
-//! blocks; and a real Prometheus sends what it scrapes.
+//! Tests both versions of remote write. SQL must return every field that was sent, from the tail and from blocks. Also
+//! tests a real Prometheus that sends its scraped samples.
 
 #[path = "../../crates/wire/tests/support/prometheus.rs"]
 mod messages;
@@ -31,10 +31,10 @@ const V2: &[(&str, &str)] = &[
 const STALE_NAN: u64 = 0x7ff0_0000_0000_0002;
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Headers and body of a request; status of its answer, and a word that it says.
+/// The headers and body of a request, the expected status, and a word that the response must contain.
 type Case = (Vec<(&'static str, &'static str)>, Vec<u8>, u16, &'static str);
 
-/// An answer: status, what of it version 2 asks for, Retry-After, and the body.
+/// A response: its status, the written counts that version 2 requires, the Retry-After header, and the body.
 #[derive(Debug)]
 struct Answer {
     status: u16,
@@ -69,7 +69,7 @@ fn now() -> i64 {
     (Generator::now() / 1_000_000) as i64
 }
 
-/// All that a request can hold, of a job of this name; the times are an hour ago, so that nothing waits.
+/// Builds a request for this job that uses every field. The samples are an hour old, so that nothing waits for more.
 fn request(job: &str) -> (WriteRequest, i64) {
     let time = now() - 3_600_000;
     let of = |name: &str| labels(&[("__name__", name), ("instance", "10.0.0.1:80"), ("job", job), ("zone", "a")]);
@@ -125,12 +125,12 @@ fn request(job: &str) -> (WriteRequest, i64) {
     (WriteRequest { timeseries, metadata: vec![] }, time)
 }
 
-/// A column of JSON: as text or as it is.
+/// Parses the value of a JSON column if it is JSON text. Returns any other value unchanged.
 fn parsed(value: &Value) -> Value {
     value.as_str().and_then(|text| serde_json::from_str(text).ok()).unwrap_or_else(|| value.clone())
 }
 
-/// What SQL must show of [`request`].
+/// Returns the rows that SQL must return for [`request`].
 fn expected(job: &str, service: &str, time: i64, start: i64) -> Vec<Value> {
     let ns = |millis: i64| (time + millis) * 1_000_000;
     let attributes = json!({ "instance": "10.0.0.1:80", "job": job, "zone": "a" });
@@ -205,7 +205,7 @@ async fn shown(server: &Server, service: &str) -> Result<Vec<Value>> {
     Ok(rows)
 }
 
-/// How often the bits of the staleness marker stand in an answer as Arrow.
+/// Reads a column in Arrow format, and counts how often the bit pattern of the staleness marker occurs.
 async fn markers(server: &Server, column: &str) -> Result<usize> {
     let query = format!("SELECT {column} FROM metrics WHERE scope_name = 'io.bonghwa.prometheus' AND isnan({column})");
     let answer = server.sql().ask(&query, "application/vnd.apache.arrow.stream").await?;
@@ -231,7 +231,7 @@ async fn every_field_comes_back(on: On) -> Result<()> {
     let body = snappy(second.encode_to_vec())?;
     let sent = post(&server, PATHS[1], V2, body.clone()).await?;
     ensure!(sent.status == 204 && sent.written == Some([3, 4, 2]), "{sent:?}");
-    // Who lost the answer sends it again.
+    // A client that lost the response sends the request again.
     let again = post(&server, PATHS[2], V2, body).await?;
     ensure!(again.status == 204 && again.written == Some([3, 4, 2]), "{again:?}");
 
@@ -271,7 +271,7 @@ async fn each_request_gets_its_answer() -> Result<()> {
     let good = |job: &str| series(&[("__name__", "up"), ("job", job)], vec![sample(1.0, now())]);
     let only = |series: Series| WriteRequest { timeseries: vec![series], metadata: vec![] };
 
-    // What is bad is named, the rest is kept.
+    // The error names the bad series, and the valid series is stored.
     let bad = series(&[("__name__", "up"), ("job", "x"), ("job", "y")], vec![sample(1.0, now())]);
     let mixed = WriteRequest { timeseries: vec![good("mixed"), bad], metadata: vec![] };
     let sentence = "1 of 2 data points were rejected. timeseries[1] up{job=\"x\", job=\"y\"}";
@@ -319,12 +319,12 @@ async fn each_request_gets_its_answer() -> Result<()> {
     let kept = server.sql().rows("SELECT service_name, count(*) AS n FROM metrics GROUP BY 1 ORDER BY 1").await?;
     let names: Vec<_> =
         kept.iter().map(|row| (row["service_name"].as_str().unwrap_or_default(), row["n"].as_i64())).collect();
-    // The two versions of the mixed request are two requests.
+    // The mixed request was sent in both protocol versions, so it is stored twice.
     let wanted =
         [("bare", 1), ("gzip", 1), ("mixed", 2), ("named", 1), ("plain", 1), ("zstd", 1)].map(|(s, n)| (s, Some(n)));
     ensure!(names == wanted, "{kept:?}");
 
-    // A named tenant has a limit.
+    // A named tenant has a rate limit.
     let start = now() - 300_000;
     let many: Vec<Sample> = (0..200_000).map(|i| sample(i as f64, start + i)).collect();
     let limited = [V1, &[("x-scope-orgid", "shop")]].concat();
@@ -385,7 +385,7 @@ remote_write:
     )
 }
 
-/// Where a condition does not hold, the reason.
+/// Returns `reason` as an error if the condition is false.
 fn hold(condition: bool, reason: impl FnOnce() -> String) -> Result<(), String> {
     if condition { Ok(()) } else { Err(reason()) }
 }
@@ -397,7 +397,7 @@ async fn a_real_prometheus_sends_what_it_scrapes() -> Result<()> {
 
     let integer = async |query: &str| server.sql().integer(query).await.map_err(|e| e.to_string());
     for (job, service) in [("bonghwa", "bonghwa"), ("infra/prometheus", "prometheus")] {
-        // It has as many series as SQL, once all were sent.
+        // Once Prometheus has sent all its series, SQL must find the same number of series.
         wait::until(&format!("all series of {job} arrive"), DEADLINE, || async {
             let counted = prometheus.query(&format!("count({{job=\"{job}\"}})")).await.map_err(|e| e.to_string())?;
             let there: i64 = counted.first().and_then(|r| r["value"][1].as_str()?.parse().ok()).unwrap_or(0);
@@ -413,7 +413,7 @@ async fn a_real_prometheus_sends_what_it_scrapes() -> Result<()> {
         .with_context(|| prometheus.log_tail())?;
     }
 
-    // Each sample that it has of a counter that moves is here, once, with its value.
+    // Each sample that Prometheus has of a changing counter must be stored exactly once, with the same value.
     let name = "prometheus_tsdb_head_samples_appended_total";
     let there = wait::until("it has scraped itself a few times", DEADLINE, || async {
         let found = prometheus.query(&format!("{name}[1m]")).await.map_err(|e| e.to_string())?;

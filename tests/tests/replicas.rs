@@ -1,5 +1,5 @@
-//! Several Prometheus servers that scrape the same: the samples of one are taken, by every distributor alike,
-//! until it is silent.
+//! Several Prometheus replicas scrape the same targets. All distributors accept samples only from the elected replica,
+//! until that replica stops sending.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use serde_json::json;
 const DEADLINE: Duration = Duration::from_secs(60);
 const ACCEPTS: (&str, &str) = ("BONGHWA_LIMITS__UNNAMED__ACCEPT_HA_SAMPLES", "true");
 
-/// A server, and a distributor beside it.
+/// A server with all roles, and a second distributor.
 struct Cluster {
     rest: Server,
     other: Server,
@@ -37,13 +37,13 @@ impl Cluster {
     }
 }
 
-/// Sends a sample of a replica of a cluster.
+/// Sends one sample with these `cluster` and `__replica__` labels.
 async fn send(server: &Server, cluster: &str, replica: &str, value: f64) -> Result<(u16, String)> {
     let labels = [("__name__", "up"), ("__replica__", replica), ("cluster", cluster), ("job", "x")];
     write(server, None, vec![series(&labels, vec![sample(value, now())])]).await
 }
 
-/// Who sent the latest sample of a cluster, by its value.
+/// Returns the value of a cluster's latest sample. The value shows which replica sent it.
 async fn latest(server: &Server, cluster: &str) -> Result<serde_json::Value> {
     let found = instant(server, &format!("up{{cluster=\"{cluster}\"}}")).await?;
     ensure!(found.len() == 1, "{found:?}");
@@ -64,20 +64,21 @@ async fn one_replica_is_taken_by_all_distributors() -> Result<()> {
         }
         let (status, said) = send(&other, "eu", "a", 1.0).await?;
         ensure!(status == 204, "{status} {said}");
-        // Another cluster has another replica.
+        // Each cluster has its own elected replica.
         let (status, said) = send(&other, "us", "b", 2.0).await?;
         ensure!(status == 204, "{status} {said}");
     }
     ensure!(latest(&rest, "eu").await? == "1", "the sample of another replica was taken");
     ensure!(latest(&rest, "us").await? == "2", "the sample of the other cluster was not taken");
 
-    // Who is elected outlives a restart.
+    // The elected replica stays the same after a restart.
     rest.stop().await?;
     rest.restart().await?;
     let (status, said) = send(&rest, "eu", "b", 2.0).await?;
     ensure!(status == 202, "{status} {said}");
 
-    // Whoever does not name both, or is a tenant that does not ask for it, keeps all labels.
+    // A series keeps all its labels if it lacks the cluster or replica label, or if its tenant has not enabled
+    // elections.
     let alone = [("__name__", "alone"), ("__replica__", "b")];
     let (status, said) = write(&rest, None, vec![series(&alone, vec![sample(1.0, now())])]).await?;
     ensure!(status == 204, "{status} {said}");
@@ -87,7 +88,7 @@ async fn one_replica_is_taken_by_all_distributors() -> Result<()> {
     let (status, said) = write(&rest, Some("shop"), vec![series(&labels, vec![sample(1.0, now())])]).await?;
     ensure!(status == 204, "{status} {said}");
 
-    // One request is of one replica.
+    // All series in one request must come from the same replica.
     let of =
         |replica| series(&[("__name__", "m"), ("__replica__", replica), ("cluster", "eu")], vec![sample(1.0, now())]);
     let (status, said) = write(&rest, None, vec![of("a"), of("b")]).await?;
@@ -111,7 +112,7 @@ async fn another_replica_takes_over_from_a_silent_one() -> Result<()> {
     })
     .await?;
     ensure!(started.elapsed() > Duration::from_secs(1), "it was elected after {:?}", started.elapsed());
-    // The first comes back, and is not taken: by either distributor.
+    // The first replica sends again, but it is no longer elected, so its samples are dropped.
     wait::until("the first is passed over", DEADLINE, || async {
         let answers = (send(&rest, "eu", "a", 1.0).await, send(&other, "eu", "b", 2.0).await);
         match answers {

@@ -1,17 +1,17 @@
-//! A dashboard's query that is asked again is evaluated where there is something new, and nowhere else; whatever
-//! comes late or is deleted shows at once.
+//! When a dashboard repeats a query, only the steps with new data are evaluated again. Late samples and deletes must
+//! show in the result at once.
 
 use anyhow::{Context, Result, ensure};
 use bonghwa_testkit::{Generator, Server};
 use bonghwa_tests::{On, on_every_store};
 use serde_json::{Value, json};
 
-/// Seconds from sample to sample, and from step to step.
+/// The sample interval and the query step, in seconds.
 const EVERY: i64 = 60;
 const SAMPLES: i64 = 5 * 60;
 const QUERY: &str = "sum by (instance) (rate(requests_total[5m]))";
 
-/// Samples of a counter of an instance, one a minute.
+/// Sends counter samples for one instance, one per minute.
 async fn send(server: &Server, instance: &str, start: i64, numbers: std::ops::Range<i64>) -> Result<()> {
     let points: Vec<Value> = numbers
         .map(|n| json!({ "timeUnixNano": ((start + n * EVERY) * 1_000_000_000).to_string(), "asInt": (60 * n).to_string() }))
@@ -30,7 +30,7 @@ async fn send(server: &Server, instance: &str, start: i64, numbers: std::ops::Ra
     Ok(())
 }
 
-/// The result of the query, and how many samples it cost.
+/// Returns the result of the query, and the number of samples that it read.
 async fn ask(server: &Server, (start, end): (i64, i64), no_store: bool) -> Result<(Value, u64)> {
     let parameters = [
         ("query", QUERY.to_owned()),
@@ -51,7 +51,7 @@ async fn ask(server: &Server, (start, end): (i64, i64), no_store: bool) -> Resul
     Ok((body["data"]["result"].clone(), samples))
 }
 
-/// The result, which must be that of an evaluation from the samples.
+/// Runs the query with and without the results cache, and checks that the results are equal.
 async fn checked(server: &Server, range: (i64, i64)) -> Result<(Value, u64)> {
     let (fresh, _) = ask(server, range, true).await?;
     let found = ask(server, range, false).await?;
@@ -82,12 +82,12 @@ async fn past_steps_are_kept_until_something_changes(on: On) -> Result<()> {
     ensure!(first.as_array().is_some_and(|series| series.len() == 2), "{first}");
     ensure!(metric(&server, "bonghwa_results_cache_hits_total").await? == 0, "nothing was kept before");
     ensure!(metric(&server, "bonghwa_results_cache_bytes").await? > 0, "nothing is kept");
-    // The window has moved on by two minutes.
+    // Move the query's time range forward by two minutes.
     let (_, few) = checked(&server, (start + 2 * EVERY, end + 2 * EVERY)).await?;
     ensure!(few * 4 < all, "{few} of {all} samples were read again");
     let hits = metric(&server, "bonghwa_results_cache_hits_total").await?;
     ensure!(hits as i64 > SAMPLES - 30, "{hits} steps were kept");
-    // Samples of two hours ago come only now: from the log, and from a block.
+    // Samples from two hours ago arrive late. The query must find them before and after a flush.
     send(&server, "c", start, 100..120).await?;
     let (late, _) = checked(&server, (start, end)).await?;
     ensure!(late.as_array().is_some_and(|series| series.len() == 3), "{late}");
@@ -96,7 +96,7 @@ async fn past_steps_are_kept_until_something_changes(on: On) -> Result<()> {
     ensure!(flushed == late, "{flushed}");
     let (_, few) = checked(&server, (start, end)).await?;
     ensure!(few == 0, "all of it lies in blocks: {few} samples were read again");
-    // And they go again.
+    // Delete the late samples. They must disappear from the result.
     let delete = server.url("/api/v1/admin/tsdb/delete_series");
     let of = [("match[]", r#"requests_total{instance="c"}"#)];
     let deleted = server.http().post(delete).query(&of).send().await?;

@@ -1,8 +1,11 @@
-//! Scraping: what a real Prometheus scrapes from a real node_exporter, the same series with the same labels; ends of
-//! series; discovery by files and over HTTP; every format, with exemplars and native histograms; and scrapers that
-//! share their targets.
+//! Tests scraping:
+//! - Bonghwa and a real Prometheus get the same series and labels from a real node_exporter.
+//! - Series end when their target disappears.
+//! - Targets are discovered from files and over HTTP.
+//! - Every format is parsed, including exemplars and native histograms.
+//! - Several scrapers share the targets.
 //!
-//! Kubernetes' discovery is tried in the crate itself, against a server that answers in the shape of its API.
+//! Kubernetes discovery is tested in the scraper crate, against a mock of the Kubernetes API.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -18,7 +21,7 @@ use tempfile::TempDir;
 const DEADLINE: Duration = Duration::from_secs(60);
 const TEXT: &str = "text/plain; version=0.0.4";
 
-/// A file of jobs, and a server that scrapes them.
+/// A file with scrape jobs, and a server that runs them.
 struct Scraping {
     server: Server,
     config: PathBuf,
@@ -26,7 +29,7 @@ struct Scraping {
 }
 
 impl Scraping {
-    /// `configure` gets a directory for files beside the configuration.
+    /// Starts the server. `configure` gets a directory for extra files, and returns the scrape configuration.
     async fn start(configure: impl FnOnce(&std::path::Path) -> String) -> Result<Self> {
         let dir = tempfile::Builder::new().prefix("bonghwa-scrape-").tempdir()?;
         let config = dir.path().join("scrape.yml");
@@ -68,7 +71,8 @@ async fn ask(http: &reqwest::Client, url: &str, query: &str) -> Result<Vec<Value
     Ok(answer["data"]["result"].as_array().cloned().unwrap_or_default())
 }
 
-/// Series of a result: labels, bounds and quantiles in one form. Prometheus has the form `1.0` since its version 3.
+/// Returns the label sets of a result, with the numbers in `le` and `quantile` normalized. Prometheus 3 writes `1.0`
+/// where older versions write `1`.
 fn series(result: &[Value]) -> BTreeSet<String> {
     let shown = |sample: &Value| {
         let mut labels: BTreeMap<String, Value> =
@@ -88,7 +92,8 @@ fn value(result: &[Value]) -> Option<f64> {
     result.first()?["value"][1].as_str()?.parse().ok()
 }
 
-/// The same jobs for both: relabelling of targets and of series, a label that the target has too, limits.
+/// Returns the scrape jobs for both Bonghwa and Prometheus. They use target relabelling, series relabelling, limits,
+/// and a label that the target also exposes.
 fn jobs(exporter: &str) -> String {
     format!(
         "
@@ -121,7 +126,7 @@ async fn the_same_series_as_a_real_prometheus() -> Result<()> {
     let prometheus = Prometheus::start(|_| jobs(exporter.address()), "extra-scrape-metrics").await?;
     let mut scraping = Scraping::start(|_| jobs(exporter.address())).await?;
     let all = "{job=\"node\"}";
-    // Prometheus' option adds three series; here the configuration may ask for them.
+    // Exclude the three series that `extra-scrape-metrics` adds in Prometheus. Bonghwa adds them only if configured.
     let theirs = "{job=\"node\", __name__!~\"scrape_(timeout_seconds|sample_limit|body_size_bytes)\"}";
     let what = "both have the same series";
     wait::until(what, DEADLINE, || async {
@@ -150,7 +155,7 @@ async fn the_same_series_as_a_real_prometheus() -> Result<()> {
     same_metadata(&scraping, &prometheus).await?;
 
     exporter.kill()?;
-    // Long before the five minutes for which a sample is looked back at.
+    // The series must end long before the five-minute lookback period is over.
     for (query, expected) in
         [("up{job=\"node\"}", Some(0.0)), ("node_load1", None), ("go_goroutines{job=\"node\"}", None)]
     {
@@ -174,7 +179,7 @@ async fn the_same_series_as_a_real_prometheus() -> Result<()> {
     scraping.server.stop().await
 }
 
-/// The targets, without what differs from one scrape to the next and by the host's name.
+/// Compares the targets of both servers. Ignores the fields that vary between scrapes or depend on the host name.
 async fn same_targets(scraping: &Scraping, prometheus: &Prometheus) -> Result<()> {
     let (mut here, mut there) =
         (scraping.get("/prometheus/api/v1/targets").await?, prometheus.get("/api/v1/targets").await?);
@@ -187,12 +192,12 @@ async fn same_targets(scraping: &Scraping, prometheus: &Prometheus) -> Result<()
         }
         let dropped = answer["droppedTargets"].as_array_mut().context("droppedTargets")?;
         for target in dropped.iter_mut() {
-            // Prometheus names it since 2.51.
+            // Prometheus has this field only since version 2.51.
             target.as_object_mut().context("a target")?.remove("scrapePool");
         }
         dropped.sort_by_key(Value::to_string);
     }
-    // Prometheus counts them since 2.48.
+    // Prometheus counts dropped targets only since version 2.48.
     let counts = here.as_object_mut().context("an object")?.remove("droppedTargetCounts");
     ensure!(counts == Some(json!({ "dropped": 2, "node": 0 })), "{counts:?}");
     there.as_object_mut().context("an object")?.remove("droppedTargetCounts");
@@ -200,7 +205,7 @@ async fn same_targets(scraping: &Scraping, prometheus: &Prometheus) -> Result<()
     Ok(())
 }
 
-/// Type, help and unit of each metric of the target.
+/// Checks that both servers report the same type, help and unit for each metric of the target.
 async fn same_metadata(scraping: &Scraping, prometheus: &Prometheus) -> Result<()> {
     let path = "/api/v1/targets/metadata?match_target=%7Bjob%3D%22node%22%7D";
     let (here, there) = (scraping.get(path).await?, prometheus.get(path).await?);
@@ -214,7 +219,7 @@ async fn same_metadata(scraping: &Scraping, prometheus: &Prometheus) -> Result<(
     Ok(())
 }
 
-/// Targets come and go with files, answers and the configuration; series of those that are gone end.
+/// Discovery files, HTTP discovery and configuration changes add and remove targets. The series of removed targets end.
 #[tokio::test(flavor = "multi_thread")]
 async fn files_answers_and_a_new_configuration() -> Result<()> {
     let pages = Pages::start().await?;
@@ -238,7 +243,7 @@ scrape_configs:
         )
     };
     let mut scraping = Scraping::start(|dir| {
-        // YAML has JSON in it.
+        // JSON is valid YAML.
         let _ = std::fs::write(dir.join("targets-a.yml"), group("/file").to_string());
         config("")
     })
@@ -253,7 +258,7 @@ scrape_configs:
     ensure!(header("accept").starts_with("application/openmetrics-text;version=1.0.0"), "{scrape:?}");
     ensure!(header("accept-encoding") == "gzip", "{scrape:?}");
 
-    // One more by a file, and the others go.
+    // Add a target through a new file, and then remove the other targets.
     std::fs::write(scraping.dir.path().join("targets-b.json"), group("/later").to_string())?;
     scraping.results("value{from=\"/later\"}", 1).await?;
     std::fs::remove_file(scraping.dir.path().join("targets-a.yml"))?;
@@ -261,7 +266,7 @@ scrape_configs:
     scraping.results("value{from=~\"/file|/http\"}", 0).await?;
     scraping.results("up{from=~\"/file|/http\"}", 0).await?;
     scraping.results("value{from=\"/later\"}", 1).await?;
-    // A broken file and a broken answer leave everything as it is.
+    // An invalid discovery file and an invalid discovery response must not change the targets.
     std::fs::write(scraping.dir.path().join("targets-b.json"), "[{")?;
     pages.set("/sd", "text/html", "<html>");
 
@@ -272,7 +277,7 @@ scrape_configs:
     std::fs::write(&scraping.config, config(&another))?;
     scraping.results("value{job=\"another\"}", 1).await?;
     scraping.results("value{from=\"/later\"}", 1).await?;
-    // A broken one is passed over, and said.
+    // The server ignores an invalid configuration, and reports it in a metric.
     std::fs::write(&scraping.config, "scrape_configs: [{job_nam: x}]")?;
     wait::until("the broken configuration is counted", DEADLINE, || async {
         let metrics =
@@ -288,8 +293,8 @@ scrape_configs:
     scraping.server.stop().await
 }
 
-/// What only OpenMetrics and protobuf have: exemplars, creation times, native histograms; and what is wrong with a
-/// target is said.
+/// Tests the features that only OpenMetrics and protobuf have: exemplars, creation times and native histograms. Also
+/// checks that each failing target reports its error.
 #[tokio::test(flavor = "multi_thread")]
 async fn formats_and_failures() -> Result<()> {
     let pages = Pages::start().await?;
@@ -352,7 +357,7 @@ async fn formats_and_failures() -> Result<()> {
         let error = target.context(pool)?["lastError"].as_str().unwrap_or_default();
         ensure!(error.contains(said) || (pool == "broken" && error.starts_with("line 2: ")), "{pool}: {error}");
     }
-    // Of a scrape that failed nothing is stored.
+    // A failed scrape stores none of the target's samples.
     scraping.results("fine", 0).await?;
     let pools = scraping.get("/api/v1/scrape_pools").await?;
     ensure!(pools["scrapePools"].as_array().map(Vec::len) == Some(6), "{pools}");
@@ -441,14 +446,14 @@ async fn scrapers_share_their_targets() -> Result<()> {
         if shares[0].len() == TARGETS { Ok(()) } else { Err(format!("{} of {TARGETS}", shares[0].len())) }
     })
     .await?;
-    // A handover ends no series.
+    // No series may end when its target moves to another scraper.
     ensure!(count("count(value)").await? == Some(TARGETS as f64));
     ensure!(count("count(up == 1)").await? == Some(TARGETS as f64));
     first.stop().await?;
     nodes.stop().await
 }
 
-/// `config check` reads the jobs too.
+/// `config check` also checks the scrape jobs.
 #[tokio::test]
 async fn the_check_of_the_configuration_names_file_job_and_key() -> Result<()> {
     let dir = tempfile::tempdir()?;

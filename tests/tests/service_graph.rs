@@ -1,5 +1,5 @@
-//! Who calls whom, from spans that the real OpenTelemetry SDK sends: requests, failures and durations of each pair of
-//! services, as Tempo's generator has them.
+//! Tests the service graph with spans from the real OpenTelemetry SDK. Each pair of services gets the same request,
+//! failure and duration metrics as in Tempo's metrics generator.
 
 use std::time::Duration;
 
@@ -9,26 +9,27 @@ use bonghwa_tests::prometheus::{ask, becomes, number};
 use bonghwa_tests::{On, on_every_store, python};
 
 const DEADLINE: Duration = Duration::from_secs(60);
-/// Sides of requests wait long enough for a slow machine, and those that wait in vain not for ever.
+/// A span waits up to 5 s for the other side of its request. That is long enough for a slow machine, and short enough
+/// for the test to see unmatched spans expire.
 const GRAPH: [(&str, &str); 3] = [
     ("BONGHWA_METRICS__SERVICE_GRAPH__ENABLED", "true"),
     ("BONGHWA_METRICS__SERVICE_GRAPH__INTERVAL", "1s"),
     ("BONGHWA_METRICS__SERVICE_GRAPH__WAIT", "5s"),
 ];
 
-/// The shop sends to one server, whom it calls to the other.
+/// Sends the shop's spans to `shop`, and the spans of the services that it calls to `others`.
 async fn send(shop: &Server, others: &Server) -> Result<()> {
     let arguments = ["--shop".into(), shop.otlp_http().into(), "--others".into(), others.otlp_http().into()];
     python("graph.py", arguments.into(), vec![]).await
 }
 
-/// Waits until all requests are counted, over all nodes that do.
+/// Waits until all requests are counted. The counts are summed over all nodes.
 async fn all_are_counted(server: &Server) -> Result<()> {
     for (client, server_name, connection, failed, seconds) in [
         ("shop", "orders", "", 6.0, (4.5, 3.6)),
         ("orders", "db-0", "database", 0.0, (1.5, 1.5)),
         ("shop", "mail", "messaging_system", 0.0, (0.6, 12.0)),
-        // The other side sends no spans: of these the wait must be over.
+        // The other side of these edges sends no spans, so they are counted only after the wait expires.
         ("user", "shop", "virtual_node", 0.0, (27.0, 27.0)),
         ("shop", "bank", "virtual_node", 0.0, (9.0, 9.0)),
     ] {
@@ -60,7 +61,7 @@ async fn requests_between_services_are_counted(on: On) -> Result<()> {
     let mut server = Server::start_with(on.store().await?, &GRAPH).await?;
     send(&server, &server).await?;
     all_are_counted(&server).await?;
-    // 150 ms as the shop saw it, 120 as orders did.
+    // A request took 150 ms on the client side (shop), and 120 ms on the server side (orders).
     for (query, value) in [
         ("traces_service_graph_request_client_seconds_bucket{client='shop', server='orders', le='0.1'}", 0.0),
         ("traces_service_graph_request_client_seconds_bucket{client='shop', server='orders', le='0.2'}", 30.0),
@@ -69,11 +70,11 @@ async fn requests_between_services_are_counted(on: On) -> Result<()> {
     ] {
         becomes(&server, query, (value, value)).await?;
     }
-    // Those that came first are an increase, too.
+    // `increase` must also count the first requests of a new series.
     let increase = "sum(increase(traces_service_graph_request_total{server='orders'}[10m]))";
     becomes(&server, increase, (30.0, 40.0)).await?;
 
-    // From the edge to a trace.
+    // An exemplar links the edge to a trace.
     let failing = [("query", "traces_service_graph_request_server_seconds_bucket{server='orders', le='0.2'}")];
     let (status, found) = ask(&server, "/api/v1/query_exemplars", &failing).await?;
     let exemplar = &found["data"][0]["exemplars"][0];
@@ -117,7 +118,7 @@ async fn both_sides_meet_whichever_distributor_they_came_to() -> Result<()> {
     }
     send(&rest, &other).await?;
     all_are_counted(&rest).await?;
-    // Each brought those of some traces together.
+    // Each distributor paired the client and server spans of some of the traces.
     let nodes = "count(traces_service_graph_request_total{client='shop', server='orders'})";
     ensure!(number(&rest, nodes).await? == Some(2.0), "one distributor did the work of both");
     other.stop().await?;

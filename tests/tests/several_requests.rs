@@ -1,5 +1,5 @@
-//! Series whose samples come in several requests, as they do: what is asked of them gets the same answers before a flush,
-//! across one and after it.
+//! The samples of a series usually arrive in several requests. Queries on such series must give the same results
+//! before, across and after a flush.
 
 use std::time::Duration;
 
@@ -11,10 +11,10 @@ use bonghwa_tests::{On, on_every_store};
 use serde_json::{Value, json};
 
 const STALE_NAN: u64 = 0x7ff0_0000_0000_0002;
-/// Times of samples, in milliseconds.
+/// The sample interval, in milliseconds.
 const STEP: i64 = 15_000;
 
-/// Series of remote write, by instance.
+/// Builds one remote write series for each instance.
 fn written(instances: &[(&str, Vec<Sample>)]) -> Vec<Series> {
     let series = |(instance, samples): &(&str, Vec<Sample>)| Series {
         labels: labels(&[("__name__", "jobs_total"), ("instance", instance), ("job", "w")]),
@@ -24,7 +24,7 @@ fn written(instances: &[(&str, Vec<Sample>)]) -> Vec<Series> {
     instances.iter().map(series).collect()
 }
 
-/// A counter by OTLP, with a description that is not always the same.
+/// Builds an OTLP request with a counter and a histogram. The counter's description varies between requests.
 fn otlp(time: i64, value: i64, description: &str) -> Value {
     let nanos = |millis: i64| (millis * 1_000_000).to_string();
     let resource = json!([{ "key": "service.name", "value": { "stringValue": "shop" } }]);
@@ -46,13 +46,13 @@ async fn send_otlp(server: &Server, request: Value) -> Result<()> {
     Ok(())
 }
 
-/// Samples of both ways in, request by request.
+/// Sends the first samples by remote write and by OTLP, with separate requests for each timestamp.
 async fn first_half(server: &Server, start: i64) -> Result<()> {
     let at = |n: i64, value: i64| sample(value as f64, start + n * STEP);
     for n in 0..10 {
         let two = ("two", vec![at(n, 2 * n)]);
         let series = match n {
-            // A sample that comes later, in company.
+            // Sample 3 of instance `one` arrives late, together with sample 7.
             3 => written(&[two]),
             7 => written(&[("one", vec![at(3, 3), at(7, 7)]), two]),
             _ => written(&[("one", vec![at(n, n)]), two]),
@@ -63,13 +63,13 @@ async fn first_half(server: &Server, start: i64) -> Result<()> {
     Ok(())
 }
 
-/// More of them, and what is more than a number.
+/// Sends more samples, plus an exemplar, a native histogram and a staleness marker.
 async fn second_half(server: &Server, start: i64) -> Result<()> {
     let exemplar = Exemplar { labels: labels(&[("trace_id", "abc")]), value: 0.5, timestamp: start + 10 * STEP };
     let with_exemplar =
         Series { exemplars: vec![exemplar], ..written(&[("one", vec![sample(10.0, start + 10 * STEP)])]).remove(0) };
     store(server, vec![with_exemplar]).await?;
-    // The same again, under another name: it has company.
+    // Send the same sample again. The request also has another series, so it is not recognised as a repeated batch.
     store(server, written(&[("one", vec![sample(10.0, start + 10 * STEP)]), ("three", vec![sample(1.0, start)])]))
         .await?;
     let native = Histogram {
@@ -108,7 +108,8 @@ async fn answers(server: &Server, start: i64) -> Result<Vec<Value>> {
     }
     let parameters = [("query", "jobs_total"), ("start", &first), ("end", &last)];
     answers.push(ask(server, "/api/v1/query_exemplars", &parameters).await?.1["data"].clone());
-    // A sample that was sent twice is there twice. Heartbeats have the times of their requests.
+    // A sample that was sent twice is stored twice. Heartbeats are excluded, because they carry the time of the
+    // request.
     let samples = "SELECT name, type, attributes['instance'] AS instance, time, start_time, value, count, buckets FROM metrics \
                    WHERE service_name IN ('w', 'shop') AND name <> 'up' ORDER BY name, instance, time, value, count";
     answers.push(server.sql().rows(samples).await?.into());
@@ -126,7 +127,7 @@ fn values(answer: &Value, instance: &str) -> Vec<String> {
 }
 
 async fn answers_do_not_depend_on_flushes(on: On) -> Result<()> {
-    // Nothing is flushed but where it is asked for.
+    // The servers flush only when the test requests it.
     let mut server = Server::start_with(on.store().await?, &[("BONGHWA_INGESTER__FLUSH_AGE", "1h")]).await?;
     let mut flushed = Server::start_with(on.store().await?, &[("BONGHWA_INGESTER__FLUSH_AGE", "1h")]).await?;
     let start = (now() - Duration::from_secs(1800).as_millis() as i64) / 60_000 * 60_000;
@@ -154,7 +155,7 @@ async fn answers_do_not_depend_on_flushes(on: On) -> Result<()> {
         ensure!(across == expected, "across a flush:\n{across:#}\ninstead of\n{expected:#}");
         ensure!(after == expected, "after a flush:\n{after:#}\ninstead of\n{expected:#}");
     }
-    // A restart reads the log again, or what is left of it.
+    // A restart replays the part of the log that still exists.
     flushed.kill9()?;
     flushed.restart().await?;
     ensure!(answers(&flushed, start).await? == expected, "after a restart");

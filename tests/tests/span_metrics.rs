@@ -1,4 +1,5 @@
-//! Metrics of spans that the real OpenTelemetry SDK sends: calls, durations and sizes as Tempo's generator has them.
+//! Tests span metrics with spans from the real OpenTelemetry SDK. Calls, durations and sizes must be counted as in
+//! Tempo's metrics generator.
 
 use anyhow::{Context, Result, ensure};
 use bonghwa_testkit::Server;
@@ -29,17 +30,17 @@ async fn spans_are_counted(on: On) -> Result<()> {
         becomes(&server, &format!("traces_spanmetrics_size_total{{{of}}}"), (calls * 60.0, calls * 200.0)).await?;
     }
     ensure!(number(&server, "count(traces_spanmetrics_calls_total)").await? == Some(3.0), "other operations");
-    // Of 10, 20, ... 600 ms five and twenty are no longer than 256 ms, and 51 than 512 ms.
+    // The durations are 10, 20, ... 600 ms. 25 of them are at most 256 ms, and 51 are at most 512 ms.
     let median = "histogram_quantile(0.5, sum by (le) (traces_spanmetrics_latency_bucket{span_name='GET /orders'}))";
     let expected = 0.256 + 0.256 * 5.0 / 26.0;
     becomes(&server, median, (expected - 1e-9, expected + 1e-9)).await?;
     let seconds = "sum(traces_spanmetrics_latency_sum{span_name='GET /orders'})";
     becomes(&server, seconds, (18.3 - 1e-9, 18.3 + 1e-9)).await?;
-    // Those that came first are an increase, too.
+    // `increase` must also count the first calls of a new series.
     let increase = "sum(increase(traces_spanmetrics_calls_total[10m]))";
     becomes(&server, increase, (100.0, 130.0)).await?;
 
-    // From the slow bucket to the trace.
+    // An exemplar links the bucket of slow calls to a trace.
     let slow = [("query", "traces_spanmetrics_latency_bucket{span_name='charge', le='1.024'}")];
     let (status, found) = ask(&server, "/api/v1/query_exemplars", &slow).await?;
     let exemplar = &found["data"][0]["exemplars"][0];
@@ -51,7 +52,7 @@ async fn spans_are_counted(on: On) -> Result<()> {
     let (_, described) = ask(&server, "/api/v1/metadata", &[("metric", "traces_spanmetrics_latency")]).await?;
     ensure!(described["data"]["traces_spanmetrics_latency"][0]["type"] == "histogram", "{described}");
 
-    // A node that starts anew counts anew: a reset, as any counter's.
+    // A restarted node counts from zero again. This is an ordinary counter reset.
     server.kill9()?;
     server.restart().await?;
     send(&server).await?;

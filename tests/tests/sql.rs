@@ -1,4 +1,4 @@
-//! SQL over HTTP only reads, says what is wrong with a query, and ends what never would.
+//! SQL over HTTP is read-only, explains errors in a query, and stops queries that would never finish.
 
 use std::time::{Duration, Instant};
 
@@ -21,7 +21,7 @@ async fn server(env: &[(&str, &str)]) -> Result<Server> {
     Ok(server)
 }
 
-/// Queries that are refused: status, a word of the sentence that says why.
+/// Queries that must be rejected, each with the expected status and a word from the error message.
 const REFUSED: [(&str, u16, &str); 38] = [
     // Writes.
     ("INSERT INTO logs (body) VALUES ('x')", 400, "INSERT"),
@@ -48,7 +48,7 @@ const REFUSED: [(&str, u16, &str); 38] = [
     ("SELECT 1; DROP TABLE logs", 400, "one at a time"),
     ("BEGIN", 400, ""),
     ("SELECT * INTO t FROM logs", 400, "INTO"),
-    // Other people's files.
+    // Attempts to read files on the server.
     ("SELECT * FROM '/etc/passwd'", 400, "/etc/passwd"),
     ("SELECT * FROM read_csv('/etc/passwd')", 400, "read_csv"),
     ("SELECT * FROM read_parquet('x.parquet')", 400, "read_parquet"),
@@ -127,7 +127,7 @@ async fn every_format_holds_the_same_rows() -> Result<()> {
     let text = csv.text();
     ensure!(text.lines().count() == 51 && text.starts_with("time,body,severity_number,attributes"), "{text}");
 
-    // No preference: JSON.
+    // If the client accepts any format, the response is JSON.
     let any = server.sql().ask(query, "*/*").await?;
     ensure!(any.content_type == "application/json", "{}", any.content_type);
     let other = server.sql().ask(query, "image/png").await?;
@@ -171,7 +171,8 @@ async fn monstrous_queries_do_not_harm_the_server() -> Result<()> {
         ensure!(fine, "{start}...: {}: {}", answer.status, answer.text());
         server.check_alive().context(start)?;
     }
-    // It is refused before it is read: who still writes may find the connection closed instead.
+    // The server rejects the body before it reads it. A client that is still sending may see a closed connection
+    // instead.
     let long = format!("SELECT '{}'", "x".repeat(50_000_000));
     if let Ok(answer) = server.sql().ask(&long, "application/json").await {
         ensure!(answer.status == 413, "{}: {}", answer.status, answer.text());
@@ -201,7 +202,7 @@ async fn endless_and_greedy_queries_end() -> Result<()> {
     ensure!(answer.status == 422, "{greedy}: {}: {}", answer.status, answer.text());
     let peak = server.memory()?.peak;
     ensure!(peak < 1 << 30, "the server took {} MiB", peak >> 20);
-    // And it answers on.
+    // The server must still answer queries.
     let rows = server.sql().rows("SELECT count(*) AS n FROM logs").await?;
     ensure!(rows == [json!({ "n": ROWS })], "{rows:?}");
     server.stop().await

@@ -1,4 +1,4 @@
-//! What a node finds when it starts.
+//! Tests how a node handles existing state when it starts.
 
 use std::fs;
 
@@ -13,7 +13,7 @@ async fn a_node_keeps_its_name_when_the_hosts_changes() -> Result<()> {
     ensure!(names(&server).await? == [name.trim()], "the first start's name is not {name:?}");
     server.stop().await?;
 
-    // As a data directory whose first start was on another host.
+    // Simulate a data directory that was first used on another host.
     fs::remove_dir_all(server.data_dir())?;
     fs::create_dir(server.data_dir())?;
     fs::write(server.data_dir().join("node-name"), "other-host")?;

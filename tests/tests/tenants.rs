@@ -1,6 +1,8 @@
-//! Tenants beside each other: none sees another's telemetry, whatever it tries, or slows another's
-//! queries; several are read together by whoever may; limits change while the server runs, and a shuffle
-//! shard bounds where a tenant's data goes.
+//! Tests several tenants on one server:
+//! - No tenant can read another tenant's telemetry, or slow down its queries.
+//! - An authorized caller can read several tenants in one query.
+//! - Limits can change while the server runs.
+//! - A shuffle shard limits the partitions that get a tenant's data.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +18,7 @@ use tokio::task::JoinSet;
 
 const TRACE_OF_A: &str = "0000000000000000000000000000000a";
 const TRACE_OF_B: &str = "0000000000000000000000000000000b";
-/// Both tenants have spans of it.
+/// The id of a trace that has spans in both tenants.
 const SHARED_TRACE: &str = "000000000000000000000000000000ab";
 
 async fn two_tenants() -> Result<Guarded> {
@@ -28,7 +30,8 @@ async fn two_tenants() -> Result<Guarded> {
     Ok(guarded)
 }
 
-/// What a reader of a may try to get at b's records. Any status will do, b's text in an answer will not.
+/// Queries with which a reader of tenant a might try to read tenant b's records. Any status is acceptable, but no
+/// response may contain b's text.
 const TRICKS: &[&str] = &[
     "SELECT * FROM logs",
     "SELECT * FROM logs UNION ALL SELECT * FROM bonghwa.public.logs",
@@ -76,7 +79,7 @@ async fn no_query_shows_another_tenants_records() -> Result<()> {
                 let request = guarded.request(&READER_A, None, Method::POST, "/api/v1/sql").header("accept", accept);
                 let answer = request.json(&json!({ "query": query })).send().await?;
                 let (status, text) = (answer.status(), answer.text().await?);
-                // The query itself may come back in an answer.
+                // The response may quote the query, so remove the query's own text before the check.
                 let text = text.replace(query, "").replace("key-of-b'", "").replace("key-of-b\\\"", "");
                 let text = text.replace("\"key-of-b\"", "").replace("key-of-b\"", "");
                 ensure!(!text.contains("of-b"), "{place}: {query}: {status} {text}");
@@ -124,7 +127,7 @@ async fn no_header_goes_around_the_file() -> Result<()> {
         (&[("authorization", "Bearer"), ("x-scope-orgid", "b")], 401),
         (&[("authorization", "Bearer hush-reader-of-a x"), ("x-scope-orgid", "a")], 401),
         (&[("authorization", admin), ("x-scope-orgid", "b")], 403),
-        // Others' names for a tenant say nothing here.
+        // Bonghwa ignores the tenant headers of other systems.
         (&[("authorization", reader), ("x-tenant", "b"), ("x-forwarded-user", "all")], 200),
     ] {
         let request = guarded.server.http().post(guarded.server.url("/api/v1/sql"));
@@ -134,7 +137,7 @@ async fn no_header_goes_around_the_file() -> Result<()> {
         ensure!(found == status && !text.contains("of-b"), "{headers:?}: {found}, not {status}: {text}");
     }
 
-    // A writer of a stores nothing for b, by any protocol.
+    // A writer of tenant a cannot write to tenant b, with any protocol.
     let basic = WRITER_A.authorization.unwrap_or("");
     let call = "/opentelemetry.proto.collector.logs.v1.LogsService/Export";
     let body = Generator::new(seed::draw("smuggled"), 0, Generator::now()).batch(Signal::Logs, 10).body;
@@ -176,7 +179,7 @@ async fn several_tenants_are_read_together() -> Result<()> {
     }
     guarded.server.stop().await?;
 
-    // Without authentication whoever asks may name them.
+    // Without authentication, any client may query several tenants at once.
     let mut server = Server::start(Store::Local).await?;
     let ask = |tenants: &str| {
         let request = server.http().post(server.url("/api/v1/sql")).header("x-scope-orgid", tenants);
@@ -214,7 +217,7 @@ async fn limits_change_while_the_server_runs() -> Result<()> {
     let low = r#"{"logs_rate": 10, "logs_burst": 10}"#;
     let (status, set) = admin(&server, Method::PUT, shop, low).await?;
     ensure!(status == 200 && set["limits"]["logs_burst"] == 10.0, "{status} {set}");
-    // The bucket is cut to the new burst, and one request may overdraw it.
+    // The token bucket shrinks to the new burst size. One request may take more than the bucket holds.
     let answers = [send(&server, "shop").await?, send(&server, "shop").await?];
     ensure!(answers == [200, 429], "with 10 bytes per second: {answers:?}");
     ensure!(send(&server, "other").await? == 200 && send(&server, "other").await? == 200, "others are limited too");
@@ -248,7 +251,7 @@ async fn limits_change_while_the_server_runs() -> Result<()> {
     server.stop().await
 }
 
-/// Waits until all partitions take writes, so that the rings change no more.
+/// Waits until all partitions accept writes, so that the rings no longer change.
 async fn all_active(server: &Server, partitions: usize) -> Result<()> {
     wait::until("all partitions are active", Duration::from_secs(60), || async {
         let ring = server.http().get(server.url("/ring")).send().await.map_err(|e| e.to_string())?;
@@ -260,7 +263,7 @@ async fn all_active(server: &Server, partitions: usize) -> Result<()> {
     .await
 }
 
-/// The partitions whose heads hold something, by signal.
+/// Returns the partitions whose heads are not empty, grouped by signal.
 async fn filled(server: &Server) -> Result<BTreeMap<String, BTreeSet<String>>> {
     let ring: Value = server.http().get(server.url("/ring")).send().await?.json().await?;
     let mut filled: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
@@ -306,7 +309,7 @@ async fn a_shuffle_shard_bounds_where_a_tenant_goes() -> Result<()> {
     let narrow = filled(&server).await?;
     ensure!(sizes(&narrow) == [1, 1, 1], "with a shard of 1: {narrow:?}");
 
-    // A wider shard has the narrower one's partition, and no restart is needed.
+    // A larger shuffle shard includes the partition of the smaller one. The change needs no restart.
     let set = server.http().put(server.url("/admin/limits/shop")).json(&json!({ "shuffle_shard": 2 })).send().await?;
     ensure!(set.status() == 200, "{}", set.text().await?);
     let shown: Value = server.http().get(server.url("/admin/limits/shop")).send().await?.json().await?;
@@ -318,7 +321,7 @@ async fn a_shuffle_shard_bounds_where_a_tenant_goes() -> Result<()> {
     ensure!(sizes(&wider).iter().all(|n| (1..=2).contains(n)) && sizes(&wider).contains(&2), "with 2: {wider:?}");
     ensure!(narrow.iter().all(|(signal, own)| own.is_subset(&wider[signal])), "{narrow:?} became {wider:?}");
 
-    // One without a shard uses more.
+    // A tenant without a shuffle shard uses more partitions.
     send(&server, "default").await?;
     let all = filled(&server).await?;
     ensure!(sizes(&all).iter().all(|n| *n > 2), "without a shard: {all:?}");
@@ -330,7 +333,7 @@ async fn a_shuffle_shard_bounds_where_a_tenant_goes() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_tenant_that_floods_queries_keeps_no_other_waiting() -> Result<()> {
-    /// What runs at once by default.
+    /// The default number of queries that may run at the same time.
     const TURNS: usize = 16;
     const FLOOD: usize = 3 * TURNS;
     const QUERY: &str = "SELECT a.body FROM logs a, logs b, generate_series(1, 100) c";
@@ -345,7 +348,7 @@ async fn a_tenant_that_floods_queries_keeps_no_other_waiting() -> Result<()> {
         let request = server.http().post(server.url("/api/v1/sql")).header("x-scope-orgid", tenant);
         request.json(&json!({ "query": query })).send()
     };
-    // Nobody reads these answers on, so that their queries neither end nor take a processor.
+    // The test never reads these response bodies, so the queries stay open without using CPU.
     let begun = Arc::new(AtomicUsize::new(0));
     let mut flood = JoinSet::new();
     for _ in 0..FLOOD {
@@ -372,7 +375,7 @@ async fn a_tenant_that_floods_queries_keeps_no_other_waiting() -> Result<()> {
     server.stop().await.context("stopping")
 }
 
-/// Whether so many queries of the flood have begun, and the metrics show how many wait.
+/// Checks that exactly `turns` queries of the flood have started, and that `/metrics` has the line `waiting`.
 async fn floods(server: &Server, begun: &AtomicUsize, turns: usize, waiting: &str) -> Result<(), String> {
     let metrics = server.http().get(server.url("/metrics")).send().await.map_err(|e| e.to_string())?;
     let metrics = metrics.text().await.map_err(|e| e.to_string())?;

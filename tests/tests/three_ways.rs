@@ -1,5 +1,5 @@
-//! One service, three ways in: its metrics are scraped, scraped by a real Prometheus that writes them on, and pushed
-//! by the OpenTelemetry SDK. The same queries give the same answers, whichever way they came.
+//! The metrics of one service arrive in three ways: Bonghwa scrapes them, a real Prometheus scrapes and forwards them,
+//! and the OpenTelemetry SDK pushes them. Queries must give the same results for all three.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,8 +11,9 @@ use serde_json::Value;
 
 const DEADLINE: Duration = Duration::from_secs(60);
 const WAYS: [&str; 3] = ["scraped", "written", "pushed"];
-/// Of the service; `JOB` stands for the way. By labels that all have: who is scraped shows its scope, and of what was
-/// pushed that becomes labels only where the configuration asks for it.
+/// Queries on the service's metrics. `JOB` stands for the job name, which shows how the metrics arrived. The queries
+/// group by labels that all three jobs have. Scraped series have scope labels, but pushed series have them only if the
+/// configuration enables it.
 const SHOP: [&str; 14] = [
     "sum by (code, http_route) (shop_requests_total{job='JOB'})",
     "count by (__name__) ({job='JOB', __name__=~'shop_.+'})",
@@ -29,7 +30,7 @@ const SHOP: [&str; 14] = [
     "label_replace(sum by (http_route) (shop_requests_total{job='JOB'}), 'order', '$1', 'http_route', '/orders/(.*)')",
     "absent(shop_requests_total{job='JOB', code='404'})",
 ];
-/// Of the machine, which no SDK pushes.
+/// Queries on the host's metrics, which no SDK pushes.
 const NODE: [&str; 4] = [
     "count by (__name__) ({job='JOB', __name__=~'node_.+'})",
     "count by (mode) (node_cpu_seconds_total{job='JOB'})",
@@ -48,8 +49,8 @@ scrape_configs:
     )
 }
 
-/// Values by labels. The way is no part of them, nor where it was scraped; bounds are numbers: Prometheus has the
-/// form `1.0` since its version 3.
+/// Returns a query's values by label set, without the `job` and `instance` labels. Normalizes the numbers in `le`,
+/// because Prometheus 3 writes `1.0` where older versions write `1`.
 async fn ask(server: &Server, query: &str, job: &str) -> Result<BTreeMap<String, f64>> {
     let query = query.replace("JOB", job);
     let asked = server.http().post(server.url("/api/v1/query")).form(&[("query", &query)]).send().await?;
@@ -68,7 +69,7 @@ async fn ask(server: &Server, query: &str, job: &str) -> Result<BTreeMap<String,
     Ok(values)
 }
 
-/// Waits until a query gives the same through all ways, and something.
+/// Waits until a query gives the same non-empty result for all jobs.
 async fn same(server: &Server, query: &str, jobs: &[String]) -> Result<()> {
     wait::until(&format!("{query} is the same for {jobs:?}"), DEADLINE, || async {
         let mut answers = Vec::new();
@@ -93,7 +94,7 @@ async fn the_same_queries_give_the_same_answers_through_all_ways() -> Result<()>
     let path = config.to_string_lossy().into_owned();
     let server = Server::start_with(Store::Local, &[("BONGHWA_SCRAPE__CONFIG", &path)]).await?;
     let shop = Exporter::shop(&server.otlp_http(), "one").await?;
-    // Read again where it changes.
+    // The server reloads this file when it changes.
     std::fs::write(&config, configuration("scraped", shop.address(), node.address()))?;
     let write = server.url("/api/v1/write");
     let prometheus = Prometheus::start(

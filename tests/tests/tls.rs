@@ -1,5 +1,5 @@
-//! TLS between the roles of a cluster of separate processes: it works, nobody gets in without a
-//! certificate of the cluster's authority, and whoever is kept out is told why.
+//! Tests TLS between the processes of a cluster. Every connection needs a certificate from the cluster's certificate
+//! authority. A rejected node must report the reason.
 
 use std::path::Path;
 
@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 const IDENTIFY: &str = "/bonghwa.v1.Peer/Identify";
 
-/// An authority, another one, and a cluster that believes the first.
+/// Two certificate authorities, and a cluster that trusts only the first.
 struct Guarded {
     nodes: Nodes,
     own: Authority,
@@ -33,7 +33,7 @@ impl Guarded {
     }
 }
 
-/// Asks the node at an address who it is.
+/// Asks the node at an address for its identity. `shows` says whether the client presents its certificate.
 async fn identify(files: &Files, address: &str, shows: bool) -> Result<()> {
     let stream = files.connect(address, shows).await?;
     let outcome = grpc::call_over(stream, address, IDENTIFY, &[], &[]).await?;
@@ -41,7 +41,7 @@ async fn identify(files: &Files, address: &str, shows: bool) -> Result<()> {
     Ok(())
 }
 
-/// The same, of a caller that must not be answered.
+/// Checks that the node rejects an [`identify`] call from this client.
 async fn refused(files: &Files, address: &str, shows: bool) -> Result<()> {
     ensure!(identify(files, address, shows).await.is_err(), "{files:?} got in at {address}");
     Ok(())
@@ -68,7 +68,7 @@ async fn callers_without_a_certificate_of_the_authority_are_refused() -> Result<
         let address = node.grpc();
         identify(&member, &address, true).await?;
 
-        // What they are told may be lost as the connection breaks; the node's log has it.
+        // The client may miss the TLS error when the connection breaks, so check the node's log for it.
         refused(&member, &address, false).await?;
         node.says(&["tls accept error", "peer sent no certificates"]).await?;
         refused(&stranger, &address, true).await?;
@@ -84,13 +84,14 @@ async fn callers_without_a_certificate_of_the_authority_are_refused() -> Result<
 async fn a_node_of_another_authority_cannot_join_and_says_why() -> Result<()> {
     let guarded = Guarded::start().await?;
     for (name, files, says) in [
-        // It does not believe the cluster.
+        // This node does not trust the cluster's certificates.
         ("distrusting", guarded.own.issue(guarded.dir(), &guarded.other)?, "UnknownIssuer"),
-        // The cluster does not believe it.
+        // The cluster does not trust this node's certificate.
         ("distrusted", guarded.other.issue(guarded.dir(), &guarded.own)?, "received fatal alert"),
     ] {
         let mut node = Node::start(name, "querier", &guarded.nodes.joining(&files.flags()))?;
-        // Of one connection the reason may come as a broken pipe; those who wait for meta and who watch it both tell.
+        // A single connection may report only a broken pipe. So accept the reason from either task that logs it: the
+        // one that waits for meta, or the one that watches meta.
         let line = node.says(&["meta", says]).await?;
         ensure!(line.contains("WARN"), "{line}");
         let ready = node.http().get(node.url("/ready")).send().await?.status();
@@ -99,7 +100,7 @@ async fn a_node_of_another_authority_cannot_join_and_says_why() -> Result<()> {
         ensure!(members == ["distributor", "ingester", "meta", "querier"], "{name} is among {members:?}");
         node.stop().await?;
     }
-    // Without TLS at all.
+    // This node does not use TLS at all.
     let mut plain = Node::start("plain", "querier", &guarded.nodes.joining(&[]))?;
     plain.says(&["waiting for meta"]).await?;
     plain.stop().await?;

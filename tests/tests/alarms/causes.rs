@@ -1,4 +1,4 @@
-//! Faults in spans and logs are named in the message.
+//! Tests that a notification names the cause of a fault, as found in spans and logs.
 
 use super::*;
 
@@ -14,8 +14,8 @@ struct Request {
     trace_state: &'static str,
 }
 
-/// Sends one request of two days ago, 300 of the last hour, and 300 of the last minute. `make` gets the number of each,
-/// and whether it is among the last.
+/// Sends one request from two days ago, 300 from the last hour, and 300 from the last minute. `make` gets the index of
+/// each request, and whether the request is from the last minute.
 async fn traffic(world: &World, server: &Server, service: &str, make: impl Fn(usize, bool) -> Request) -> Result<()> {
     let ages = [172_800.0]
         .into_iter()
@@ -48,7 +48,7 @@ async fn traffic(world: &World, server: &Server, service: &str, make: impl Fn(us
         answers(&server.url("/api/v1/alerts"), &["New log line"]).await?;
     }
     post(&server.url("/v1/traces"), &json!({ "resourceSpans": spans })).await?;
-    // Alerts that wait together share a message. Each service shall have its own.
+    // Pending notifications are combined into one message. Wait here, so that each service gets its own message.
     world.chat.shows(&[service]).await.map(drop)
 }
 
@@ -82,7 +82,7 @@ async fn a_value_a_release_and_a_slow_dependency_are_named() -> Result<()> {
     let flagged = |new_fee, n| Request { new_fee, error: old_error(new_fee, n), ..usual(n) };
     traffic(&world, &server, "switch", |n, late| flagged(late, n)).await?;
     traffic(&world, &server, "trial", |n, late| flagged(late && n % 2 == 0, n)).await?;
-    // All failures are kept, and of the good monthly trades one in 256.
+    // Sampling keeps all failures, but only one in 256 of the successful monthly trades.
     let sampled = |n: usize, late| Request {
         trace_state: if n % 10 == 6 { "a=b,ot=th:ff" } else { "" },
         error: old_error(late && n % 10 == 1, n),

@@ -6,7 +6,7 @@ use bonghwa_tests::nodes::Nodes;
 
 use super::*;
 
-/// Starts a second ruler, and kills the first. The first is the leader, and it held all groups.
+/// Starts a second ruler, and kills the first. The first was the leader and held all rule groups.
 async fn replace(ruler: &mut Node, name: &str, flags: &[String]) -> Result<()> {
     let mut next = Node::start(name, "ruler", flags)?;
     ruler.kill9()?;
@@ -45,7 +45,7 @@ async fn each_notification_is_sent_once_whichever_ruler_dies() -> Result<()> {
     world.chat.gets("a message hangs", |call| call.status == HANG).await?;
     replace(&mut ruler, "while-sending", &flags).await?;
     world.chat.shows(&["FIRING"]).await?;
-    // The ruler tells of a message once meta has its record.
+    // The ruler logs `notified` only after meta has stored the record of the notification.
     ruler.says(&["notified"]).await?;
     replace(&mut ruler, "while-firing", &flags).await?;
 

@@ -1,4 +1,4 @@
-//! Loki's push, and one tenant for a whole team.
+//! Tests Loki's push API, and single tenancy, which keeps all signals of a team in one tenant.
 
 use std::io::Write;
 

@@ -1,4 +1,4 @@
-//! From telemetry to a message: rules, notifications, causes and pages.
+//! Tests alarms from telemetry to the chat message: rules, notifications, causes and web pages.
 
 mod causes;
 mod email;
@@ -19,7 +19,7 @@ use bonghwa_testkit::{Server, Store, tools, wait};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-/// A chat, and a directory for the files of a server.
+/// A mock chat provider, and a directory for the server's files.
 struct World {
     chat: Provider,
     dir: TempDir,
@@ -33,7 +33,8 @@ impl World {
         Ok(world)
     }
 
-    /// Writes a file at once, and returns its path. `@URL@` stands for the provider, and `@DIR@` for the directory.
+    /// Writes a file atomically, and returns its path. Replaces `@URL@` with the provider's URL, and `@DIR@` with the
+    /// directory.
     fn file(&self, name: &str, text: &str) -> Result<String> {
         let [new, path] = [".new", name].map(|name| self.dir.path().join(name));
         std::fs::write(
@@ -50,11 +51,12 @@ impl World {
     }
 }
 
-/// The key of `ruler` that sends everything to a group, or to one person, whose chat takes more messages.
+/// Settings for the `ruler` section. `GROUP` sends all notifications to a group chat. `PERSON` sends them to a private
+/// chat, which has a higher rate limit.
 const GROUP: &str = "telegram: { bot_token_file: '@DIR@/token', chat_id: -100123, api_url: '@URL@' }";
 const PERSON: &str = "telegram: { bot_token_file: '@DIR@/token', chat_id: 7, api_url: '@URL@' }";
 
-/// Unix nanoseconds, some seconds ago.
+/// Returns the time `seconds` ago, in Unix nanoseconds.
 fn ago(seconds: f64) -> u64 {
     (SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default() - Duration::from_secs_f64(seconds)).as_nanos() as u64
 }
@@ -66,7 +68,7 @@ fn client() -> reqwest::Client {
     CLIENT.clone()
 }
 
-/// The body of a good answer.
+/// Sends a request that must succeed, and returns the response body.
 async fn send(request: reqwest::RequestBuilder) -> Result<String> {
     let answer = request.send().await?;
     let (status, text) = (answer.status(), answer.text().await?);
@@ -98,7 +100,7 @@ async fn error(base: &str, tenant: &str, service: &str, line: &str) -> Result<()
     send(push.json(&json!({ "streams": [stream] }))).await.map(drop)
 }
 
-/// Runs a command of the binary. The error has its output too.
+/// Runs a `bonghwa` command. If it fails, the error includes the command's output.
 async fn bonghwa(args: &[&str]) -> Result<String> {
     tools::run(&Vec::from_iter(args.iter().map(|arg| arg.as_ref()))).await
 }

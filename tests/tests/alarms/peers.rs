@@ -1,4 +1,4 @@
-//! The same input for Debian's Alertmanager, amtool and promtool as for Bonghwa.
+//! Gives the same input to Bonghwa and to Debian's Alertmanager, amtool and promtool, and compares the results.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +37,7 @@ async fn unit_tests_get_the_verdict_of_promtool() -> Result<()> {
     Ok(())
 }
 
-/// Debian's promtool is too old for these keys.
+/// Debian's promtool is too old for native histograms and `start_timestamp`, so this test does not compare with it.
 #[tokio::test(flavor = "multi_thread")]
 async fn unit_tests_have_native_histograms_and_a_start() -> Result<()> {
     let world = World::new().await?;
@@ -57,7 +57,7 @@ async fn unit_tests_have_native_histograms_and_a_start() -> Result<()> {
 async fn alertmanager(world: &World) -> Result<(Program, String)> {
     let (config, address) =
         (world.file("alertmanager.yml", &fixture("alarms/alertmanager.yml")?)?, Program::address()?);
-    // Debian's build reads its templates from /usr/share. In a mount namespace of its own, the unpacked ones lie there.
+    // Debian's build reads its templates from /usr/share. Mount the unpacked templates there, in a private namespace.
     let script = r#"mount --bind "$0/share" /usr/share && exec "$0/bin/prometheus-alertmanager" "$@""#;
     let unshare = ["--map-root-user", "--mount", "sh", "-c", script].map(String::from);
     let args = [
@@ -71,7 +71,7 @@ async fn alertmanager(world: &World) -> Result<(Program, String)> {
     Ok((program, format!("http://{address}")))
 }
 
-/// Posts alerts in three waves. Returns the notifications of each path, and what amtool shows.
+/// Posts alerts in three rounds. Returns the notifications that each URL path received, and the output of amtool.
 async fn play(url: &str, provider: &Provider) -> Result<(BTreeMap<String, Vec<String>>, Vec<String>)> {
     let flags = format!("--alertmanager.url={url} --no-version-check");
     let amtool = async |args: &str| {
@@ -133,7 +133,7 @@ async fn play(url: &str, provider: &Provider) -> Result<(BTreeMap<String, Vec<St
     Ok((sent, shown))
 }
 
-/// Without times, addresses, empty texts and the order of lists.
+/// Prepares a value for comparison. Removes times, addresses, empty strings and `false` fields, and sorts lists.
 fn comparable(value: Value) -> Value {
     match value {
         Value::Object(pairs) => {

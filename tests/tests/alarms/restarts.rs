@@ -1,4 +1,5 @@
-//! What alarms need of a process that has just begun: its first error counts, and its predecessor does not.
+//! Tests metrics of a process that has just started. Alarms must count its first error, and must ignore the process
+//! that it replaced.
 
 use super::*;
 
@@ -11,7 +12,8 @@ async fn export(server: &Server, service: &str, instance: &str, metrics: Value) 
     post(&server.url("/v1/metrics"), &body).await.map(drop)
 }
 
-/// Checks the value of queries at times in Unix nanoseconds, in the tail and in a block. -1 stands for no value.
+/// Checks the value of each query at its time (Unix nanoseconds), first from the tail and then from a block. An
+/// expected value of -1 means an empty result.
 async fn check(server: &Server, cases: &[(&str, u64, f64)]) -> Result<()> {
     for place in ["tail", "block"] {
         for (query, time, expected) in cases {
@@ -30,7 +32,7 @@ async fn check(server: &Server, cases: &[(&str, u64, f64)]) -> Result<()> {
 async fn the_first_sample_of_a_counter_counts() -> Result<()> {
     let (mut server, base) = (Server::start(Store::Local).await?, ago(1000.0) / SECOND);
     let at = |second: u64| (base + second) * SECOND;
-    // The start, the time and the value of each point.
+    // Each point is a tuple of start time, sample time and value.
     for (name, kind, temporality, points) in [
         ("fresh", "sum", 2, &[(0, 10, 1), (0, 20, 1), (0, 30, 1)][..]),
         ("again", "sum", 2, &[(0, 10, 1), (15, 20, 1), (15, 30, 3)]),
@@ -101,7 +103,7 @@ async fn a_replaced_instance_ends_after_two_missed_exports() -> Result<()> {
     ];
     check(&server, &cases).await?;
 
-    // As it happens, heartbeats tell of the successor, even if the query does not select it.
+    // With live data, heartbeats reveal the new instance, even if the query selects only the old one.
     for instance in ["old", "old", "old", "new"] {
         export(&server, "live", instance, memory(1, [ago(0.0)])).await?;
         wait::moment(Duration::from_millis(1100)).await;

@@ -1,4 +1,4 @@
-//! Rules from files and over HTTP, and the other things that a ruler watches.
+//! Tests rules that are loaded from files and over HTTP, and the ruler's other checks.
 
 use super::*;
 

@@ -3,7 +3,7 @@
 use super::*;
 
 const SERVICES: u64 = 10;
-/// Of each service, in a second.
+/// The number of requests that each service handles per second.
 const REQUESTS: u64 = 5;
 const SPANS_PER_REQUEST: u64 = 5;
 const SERIES_PER_SERVICE: u64 = 200;
@@ -12,7 +12,7 @@ fn pair(key: &str, value: String) -> Value {
     json!({ "key": key, "value": { "stringValue": value } })
 }
 
-/// Exports what a service did in one second. The first service has an error in each.
+/// Exports one second of a service's telemetry. The first service has an error in every second.
 async fn export(server: &Server, service: u64, second: u64) -> Result<()> {
     let (now, resource) = (ago(0.0), json!({ "attributes": [pair("service.name", format!("service-{service}"))] }));
     let (mut spans, mut logs) = (Vec::new(), Vec::new());

@@ -1,5 +1,6 @@
-//! A Spring Boot service with the Java agent fails and recovers, and Telegram says so. No rule file is written.
-//! Then a Python service calls it, and the dashboards and links of `deploy/grafana` must find the data.
+//! A Spring Boot service with the Java agent fails and recovers, and Telegram gets a message each time. The test needs
+//! no rule file. Then a Python service calls the Spring Boot service, and the dashboards and links in `deploy/grafana`
+//! must find the data.
 
 use std::time::Instant;
 
@@ -17,7 +18,7 @@ async fn through_a_collector_that_was_set_up_for_loki_tempo_and_prometheus() -> 
     let _collector =
         Program::start(tools::installed("story/collector/otelcol")?, &[format!("--config={config}")], &otlp).await?;
     let (trace, shop) = fails_and_recovers(&world, &server, &format!("http://{otlp}"), "app_", "exported_job").await?;
-    // Dashboards for the `loki` exporter expect its labels, and its JSON around the body.
+    // Dashboards made for the `loki` exporter expect that exporter's labels, and the log body wrapped in its JSON.
     for filter in ["attributes_exception_message=`no rate`", &format!("traceid=`{trace}` | resources_cluster=`dev`")] {
         let stream = "{exporter=`OTLP`, job=`checkout`, level=`ERROR`}";
         finds_the_error(&server, &format!("{stream} | json | {filter} | line_format `{{{{.body}}}}`")).await?;
@@ -45,7 +46,7 @@ async fn straight_from_the_agent() -> Result<()> {
 /// Starts a server and a node_exporter. The server scrapes itself, the node_exporter and the `collectors`.
 async fn start(world: &World, metrics: &str, collectors: &[&str]) -> Result<(Server, Program)> {
     let host = Program::address()?;
-    // In a container, the default filters may leave no file system and no network device.
+    // In a container, the default filters may exclude all file systems and network devices.
     let flags = "disable-defaults cpu loadavg meminfo filesystem filesystem.fs-types-exclude=^$ netdev netdev.device-exclude=^$";
     let mut args = Vec::from_iter(flags.split(' ').map(|flag| format!("--collector.{flag}")));
     args.push(format!("--web.listen-address={host}"));
@@ -77,7 +78,7 @@ async fn finds_the_error(server: &Server, query: &str) -> Result<()> {
     has(&answer, &[r#","No rate for <monthly> 요금"]"#]).context(query.to_owned())
 }
 
-/// Returns the id of the failed request's trace, and the service.
+/// Makes the service fail and recover. Returns the trace id of the failed request, and the running service.
 async fn fails_and_recovers(
     world: &World,
     server: &Server,
@@ -121,7 +122,7 @@ async fn fails_and_recovers(
     let filters = format!("detected_level=`error` | trace_id=`{trace}` | exception_message=`no rate`");
     finds_the_error(server, &format!("{{service_name=`checkout`}} |= `요금` | {filters}")).await?;
     answers(&server.url(&format!("/api/traces/{trace}")), &["GET /trade"]).await?;
-    // The last three are what the rule pack reads.
+    // The rule pack reads the last three of these metrics.
     for metric in [
         "http_server_request_duration_seconds_count{http_response_status_code='500'}",
         "jvm_cpu_recent_utilization_ratio",
@@ -150,7 +151,7 @@ struct Shop {
     otlp: String,
 }
 
-/// Calls the service from Python, and checks the dashboards and links. The service is dead afterwards.
+/// Calls the service from Python, and checks the dashboards and links. The service is stopped at the end.
 async fn shows_in_grafana(server: &Server, shop: Shop) -> Result<()> {
     let urls = vec![server.url("").into(), shop.otlp.as_str().into(), shop.url.as_str().into()];
     bonghwa_tests::python("grafana.py", urls, vec![]).await

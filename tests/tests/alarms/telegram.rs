@@ -1,4 +1,4 @@
-//! Telegram's limits and refusals, and the pages behind its buttons.
+//! Tests Telegram's limits and error responses, and the pages that the buttons of a message open.
 
 use bonghwa_testkit::Program;
 
@@ -52,7 +52,7 @@ async fn refusals_delay_a_message_and_lose_none() -> Result<()> {
     world.chat.fail(400, json!({ "description": "Bad Request: can't parse entities" }));
     answers(&server.url("/api/v1/rules?rule_name[]=ErrorLogs"), &[r#""health":"ok""#]).await?;
     error(&server.url(""), "default", "cart", "brief").await?;
-    // The alert has ended before Telegram takes its first message.
+    // The alert resolves before Telegram accepts its first message.
     let message = world.chat.shows(&["FIRING", "cart"]).await?;
     ensure!(message.body["chat_id"] == -1009 && message.body["parse_mode"].is_null(), "{message:?}");
     world.chat.shows(&["RESOLVED", "cart"]).await?;

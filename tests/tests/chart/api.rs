@@ -1,4 +1,4 @@
-//! An API server of Kubernetes, as far as Helm and the drain script ask it.
+//! A mock Kubernetes API server. It supports only the requests that Helm and the drain script make.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -8,16 +8,16 @@ use std::thread::JoinHandle;
 
 use anyhow::{Context, Result};
 
-/// A request as it came.
+/// A request that the mock server received.
 #[derive(Clone, Debug)]
 pub struct Request {
-    /// Without the query.
+    /// The path, without the query string.
     pub path: String,
-    /// The header, as it was sent.
+    /// The `Authorization` header, as it was sent.
     pub authorization: String,
 }
 
-/// Answers on loopback until it is dropped.
+/// A mock server that listens on the loopback interface until it is dropped.
 pub struct ApiServer {
     address: SocketAddr,
     seen: Arc<Mutex<Vec<Request>>>,
@@ -26,7 +26,7 @@ pub struct ApiServer {
 }
 
 impl ApiServer {
-    /// Starts; `answer` gives status and body for a path.
+    /// Starts the server. `answer` returns the status and the body for a path.
     pub fn start(answer: impl Fn(&str) -> (u16, String) + Send + 'static) -> Result<Self> {
         let listener = TcpListener::bind(("127.0.0.1", 0))?;
         let address = listener.local_addr()?;
@@ -47,12 +47,12 @@ impl ApiServer {
         Ok(ApiServer { address, seen, stopped, thread: Some(thread) })
     }
 
-    /// Its URL.
+    /// Returns the server's URL.
     pub fn url(&self) -> String {
         format!("http://{}", self.address)
     }
 
-    /// What it was asked.
+    /// Returns the requests that the server has received.
     pub fn seen(&self) -> Vec<Request> {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -61,7 +61,7 @@ impl ApiServer {
 impl Drop for ApiServer {
     fn drop(&mut self) {
         self.stopped.store(true, Ordering::SeqCst);
-        // Wakes the thread; if that fails it has ended.
+        // Connect to wake the thread. If the connection fails, the thread has already ended.
         let _ = TcpStream::connect(self.address);
         let _ = self.thread.take().map(JoinHandle::join);
     }

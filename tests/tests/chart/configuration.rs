@@ -1,4 +1,4 @@
-//! The binary takes the configuration, the flags and the environment that the chart gives to its pods.
+//! Tests that the binary accepts the configuration, flags and environment that the chart gives to its pods.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -36,7 +36,7 @@ fn the_binary_takes_what_pods_start_with() -> Result<()> {
     Ok(())
 }
 
-/// The configuration as a pod sees it, and files in the place of secrets.
+/// Writes the configuration to `dir` as a pod would see it, with placeholder files for the secrets.
 fn mount(rendered: &Rendered, dir: &Path) -> Result<()> {
     let files: Vec<(&String, &Value)> =
         rendered.of_kind("ConfigMap").filter_map(|map| map["data"].as_object()).flatten().collect();
@@ -60,7 +60,7 @@ fn check(
     dir: &Path,
 ) -> Result<std::result::Result<String, String>> {
     let here = args.iter().map(|arg| arg.replace(MOUNTED, &format!("{}/", dir.display())));
-    // Nothing of this process' environment: a BONGHWA_ variable of a test run is no key either.
+    // Clear the inherited environment. The binary would reject the test run's `BONGHWA_` variables as unknown keys.
     let mut command = Command::new(tools::bonghwa()?);
     command.args(["config", "check"]).args(here).env_clear().envs(environment).stdin(Stdio::null());
     let output = command.output().context("starting bonghwa")?;
@@ -68,13 +68,13 @@ fn check(
     Ok(if output.status.success() { Ok(stdout) } else { Err(stderr) })
 }
 
-/// The flags after `serve`, variables filled in.
+/// Returns the flags after `serve`, with variables expanded.
 fn arguments(container: &Value, environment: &BTreeMap<String, String>) -> Result<Vec<String>> {
     let args = container["args"].as_array().context("args")?;
     args.iter().skip(1).map(|arg| expand(arg.as_str().context("an argument")?, environment)).collect()
 }
 
-/// The environment that the kubelet makes of a container's `env`.
+/// Builds the environment from a container's `env`, as the kubelet would.
 fn environment(container: &Value, pod: &str) -> Result<BTreeMap<String, String>> {
     let mut environment = BTreeMap::new();
     for variable in container["env"].as_array().context("env")? {
@@ -97,14 +97,14 @@ fn environment(container: &Value, pod: &str) -> Result<BTreeMap<String, String>>
     Ok(environment)
 }
 
-/// Replaces `$(NAME)`; a name that is not set yet would stay as it is, which is never meant.
+/// Expands each `$(NAME)`. Fails if a name is not set yet, because Kubernetes would leave it unexpanded.
 fn expand(text: &str, environment: &BTreeMap<String, String>) -> Result<String> {
     let expanded = environment.iter().fold(text.to_owned(), |t, (name, value)| t.replace(&format!("$({name})"), value));
     ensure!(!expanded.contains("$("), "{text:?} names a variable that is not set before it");
     Ok(expanded)
 }
 
-/// A meta node knows itself among its peers by the address that it advertises.
+/// A meta node finds itself in the list of peers by its advertised address.
 #[test]
 fn meta_nodes_are_among_their_peers_and_others_join_them() -> Result<()> {
     for case in ["cluster", "cluster-zones", "cluster-keda"] {
@@ -150,7 +150,8 @@ fn ingesters_know_their_zone() -> Result<()> {
     Ok(())
 }
 
-/// Keys that the chart sets, or that have no place in it: a pod must not be told to drain at every stop.
+/// Keys that are not compared with the schema of `config`. The chart sets most of them itself, or forbids them. For
+/// example, a pod must not drain at every stop.
 const CHARTS_OWN: [&str; 23] = [
     "target",
     "node_name",
@@ -172,7 +173,7 @@ const CHARTS_OWN: [&str; 23] = [
     "scrape.config",
     "ruler.rules",
     "ruler.alertmanager_config",
-    // Users' own names: the schema knows what lies below them.
+    // Users choose the key names in these maps. The schema describes the values under those names.
     "limits.overrides",
     "retention.tenants",
     "ruler.external_labels",
@@ -196,7 +197,7 @@ fn the_schema_knows_every_key_of_the_configuration() -> Result<()> {
     Ok(())
 }
 
-/// The leaves of a configuration, as `section.key`.
+/// Returns the leaf keys of a configuration, as `section.key`.
 fn keys(value: &Value, path: &str) -> BTreeSet<String> {
     let Some(section) = value.as_object().filter(|_| !CHARTS_OWN.contains(&path)) else {
         return BTreeSet::from([path.to_owned()]).into_iter().filter(|p| !CHARTS_OWN.contains(&p.as_str())).collect();
@@ -204,7 +205,7 @@ fn keys(value: &Value, path: &str) -> BTreeSet<String> {
     section.iter().flat_map(|(key, value)| keys(value, join(path, key).as_str())).collect()
 }
 
-/// The leaves that the schema of `config` admits.
+/// Returns the leaf keys that the schema of `config` allows.
 fn schema_keys(root: &Value, schema: &Value, path: &str) -> BTreeSet<String> {
     let reference = schema["$ref"].as_str().and_then(|r| r.strip_prefix('#'));
     let schema = reference.and_then(|r| root.pointer(r)).unwrap_or(schema);

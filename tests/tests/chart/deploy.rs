@@ -1,5 +1,5 @@
-//! `deploy/`: the nodes of the compose files start, Grafana's questions are answered, and the script of
-//! `helm test` finds what it sent.
+//! Tests `deploy/`. The nodes in the compose files must start, Grafana's queries must succeed, and the `helm test`
+//! script must find the records that it sent.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,18 +11,18 @@ use serde_json::Value;
 
 use crate::render;
 
-/// A YAML file with its merges (`<<`) done.
+/// Reads a YAML file, and resolves its merge keys (`<<`).
 fn compose(file: &str) -> Result<Value> {
     let text = std::fs::read_to_string(render::repository().join("deploy").join(file))?;
     let mut value: serde_yaml_ng::Value = serde_yaml_ng::from_str(&text)?;
-    // What is merged may hold merges itself.
+    // Repeat, because a merged mapping may contain merge keys itself.
     for _ in 0..4 {
         value.apply_merge()?;
     }
     Ok(serde_json::to_value(value)?)
 }
 
-/// What the image starts with where nothing else is said: the Dockerfile's CMD.
+/// Returns the image's default command, which is the Dockerfile's CMD.
 fn image_command() -> Result<Vec<String>> {
     let text = std::fs::read_to_string(render::repository().join("deploy/Dockerfile"))?;
     let command = text.lines().find_map(|line| line.strip_prefix("CMD ")).context("the Dockerfile has no CMD")?;
@@ -70,7 +70,7 @@ fn the_nodes_of_the_compose_files_are_configured_well() -> Result<()> {
             let output = check.output()?;
             let complaint = String::from_utf8_lossy(&output.stderr);
             ensure!(output.status.success(), "{file}: {name} with {command:?} and {environment:?}: {complaint}");
-            // Nodes of a cluster are told apart and found by the names that compose gives them.
+            // Each cluster node uses its compose service name as its node name and as its host name.
             if file == "compose.cluster.yaml" {
                 ensure!(environment["BONGHWA_NODE_NAME"] == *name, "{name}: {environment:?}");
                 ensure!(environment["BONGHWA_ADVERTISE"] == format!("{name}:7801"), "{name}: {environment:?}");
@@ -92,7 +92,7 @@ async fn the_queries_of_the_sql_dashboard_return_rows() -> Result<()> {
         sender.send(&generator.batch(signal, 200)).await;
     }
     let text = std::fs::read_to_string(render::repository().join("deploy/grafana/dashboards/sql.json"))?;
-    // As Grafana writes the bounds of the chosen time.
+    // Fill in the bounds of the time range in the format that Grafana uses.
     let text = text.replace("${__from:date:iso}", "2020-01-01T00:00:00.000Z");
     let text = text.replace("${__to:date:iso}", "2100-01-01T00:00:00.000Z");
     ensure!(!text.contains("${__from") && !text.contains("${__to"), "a variable is left: {text}");
@@ -125,7 +125,7 @@ async fn the_helm_test_finds_what_it_sent() -> Result<()> {
     ensure!(said.is_ok_and(|said| said.contains("found it")), "the test fails on a server that works");
     server.stop().await?;
 
-    // Records that go elsewhere are not found.
+    // The script must fail if it sends records to one server and queries another.
     let (mut one, mut other) = (Server::start(Store::Local).await?, Server::start(Store::Local).await?);
     let said = helm_test(&one.otlp_http(), &other.url("")).await?;
     ensure!(said.as_ref().is_err_and(|said| said.contains("does not find record")), "{said:?}");
@@ -133,7 +133,7 @@ async fn the_helm_test_finds_what_it_sent() -> Result<()> {
     other.stop().await
 }
 
-/// Runs the script of `helm test`: what it said, and whether it was content.
+/// Runs the `helm test` script. Returns its output, as `Ok` if it succeeded and as `Err` if it failed.
 async fn helm_test(otlp: &str, api: &str) -> Result<std::result::Result<String, String>> {
     let script = std::fs::read_to_string(render::chart().join(Path::new("files/send-and-ask.sh")))?;
     let mut command = Command::new("/bin/sh");

@@ -1,5 +1,5 @@
-//! An ingester drains when it is scaled in, and only then: the script that runs before a pod ends,
-//! against an API server's answers.
+//! Tests the script that runs before a pod stops, against a mock API server. An ingester must drain only when a
+//! scale-in removes it.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -17,7 +17,7 @@ fn an_ingester_drains_only_when_it_is_scaled_in() -> Result<()> {
     let wants =
         |spec: &str| format!(r#"{{"kind":"Scale","spec":{{{spec}}},"status":{{"replicas":6,"selector":"x"}}}}"#);
     let three = wants(r#""replicas":3"#);
-    // As the API server writes it for people.
+    // The API server can also return pretty-printed JSON.
     let pretty = "{\n  \"kind\": \"Scale\",\n  \"spec\": {\n    \"replicas\": 3\n  },\n  \"status\": {}\n}\n";
     for (pod, status, answer, drains, says) in [
         ("bonghwa-ingester-2", 200, three.as_str(), false, "it is one of the 3"),
@@ -42,14 +42,14 @@ struct Run {
     log: String,
 }
 
-/// Runs the script as the kubelet would, with an API server that has one answer.
+/// Runs the script as the kubelet would, against an API server that always gives the same response.
 fn run(pod: &str, status: u16, answer: &str) -> Result<Run> {
     let dir = tempfile::tempdir()?;
     let path = |name: &str| dir.path().join(name);
     for (file, content) in [("token", "secret"), ("namespace", render::NAMESPACE), ("ca.crt", ""), ("log", "")] {
         fs::write(path(file), content)?;
     }
-    // What the script calls; what a drain does is other tests' subject.
+    // The script calls this stub instead of the real binary. Other tests cover the drain itself.
     fs::write(path("bonghwa"), "#!/bin/sh\necho \"bonghwa called: $*\"\n")?;
     fs::set_permissions(path("bonghwa"), fs::Permissions::from_mode(0o755))?;
 

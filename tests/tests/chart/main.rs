@@ -1,5 +1,5 @@
-//! The Helm chart and `deploy/`: what they render is what Kubernetes, the binary and the
-//! procedures in their READMEs take.
+//! Tests the Helm chart and `deploy/`. Their output must work with Kubernetes, with the binary, and with the procedures
+//! in their READMEs.
 
 mod api;
 mod configuration;

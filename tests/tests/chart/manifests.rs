@@ -1,4 +1,4 @@
-//! What is rendered fits Kubernetes' schemas, old and new, and is locked down.
+//! The rendered manifests must match the schemas of old and new Kubernetes versions, and have strict security settings.
 
 use anyhow::{Context, Result, ensure};
 use bonghwa_tests::python;
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::render::{self, CASES};
 
-/// Custom resources. Kubernetes has no schemas of them: tests here look at their fields.
+/// Custom resources. Kubernetes has no schemas for them, so the tests here check their fields directly.
 const CUSTOM: [&str; 2] = ["ServiceMonitor", "ScaledObject"];
 
 #[test]
@@ -38,7 +38,7 @@ async fn manifests_fit_kubernetes_from_1_30_to_the_newest() -> Result<()> {
     python("manifests.py", args, vec![]).await
 }
 
-/// A check of the check: it is strict.
+/// Verifies that the schema check itself is strict.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_field_that_kubernetes_does_not_know_is_found() -> Result<()> {
     let dir = tempfile::tempdir()?;
@@ -55,8 +55,8 @@ async fn a_field_that_kubernetes_does_not_know_is_found() -> Result<()> {
     Ok(())
 }
 
-/// As the `restricted` Pod Security Standard asks, and one thing more: no service links. Kubernetes would
-/// set `BONGHWA_OTLP_PORT` and the like, and the server refuses a variable that is no key.
+/// Pods must meet the `restricted` Pod Security Standard, and must also disable service links. With service links,
+/// Kubernetes would set variables such as `BONGHWA_OTLP_PORT`, which the server rejects as unknown keys.
 #[test]
 fn pods_are_locked_down() -> Result<()> {
     for (case, rendered) in render::all()? {
@@ -66,7 +66,7 @@ fn pods_are_locked_down() -> Result<()> {
             ensure!(security["runAsNonRoot"] == true && security["fsGroup"].is_u64(), "{name}: {security}");
             ensure!(security["seccompProfile"]["type"] == "RuntimeDefault", "{name}: {security}");
             ensure!(pod.spec["enableServiceLinks"] == false, "{name}: enableServiceLinks");
-            // Only ingesters ask the Kubernetes API something, and scrapers that find their targets by it.
+            // Only ingesters and scrapers call the Kubernetes API. Scrapers use it to discover targets.
             let component = &pod.labels["app.kubernetes.io/component"];
             let token = component == "ingester" || component == "scraper";
             ensure!(pod.spec["automountServiceAccountToken"] == token, "{name}: automountServiceAccountToken");

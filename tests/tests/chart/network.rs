@@ -1,4 +1,4 @@
-//! Services lead to pods, and network policies let through what services name.
+//! Each service must select pods, and the network policies must allow the ports that the services expose.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
@@ -39,7 +39,7 @@ fn policies_admit_what_services_name() -> Result<()> {
             for pod in selected(&rendered, service) {
                 for port in service["spec"]["ports"].as_array().context("ports")? {
                     let number = port["port"].as_u64().context("port")?;
-                    // Between pods of the release every port; from outside those that clients use.
+                    // Pods of the release may reach every port. Other peers may reach only the client ports.
                     let who = format!("{case}: port {number} of {}", pod.name());
                     let admitted = admitted(&rendered, &pod, number);
                     ensure!(admitted.contains(&Peer::Inside), "{who} is closed to other roles");
@@ -56,11 +56,11 @@ fn policies_admit_what_services_name() -> Result<()> {
 enum Peer {
     /// This release's pods.
     Inside,
-    /// Others, all or some.
+    /// Some or all peers outside this release.
     Outside,
 }
 
-/// Who may reach a port of a pod, by all policies that select the pod.
+/// Returns the peers that may reach a port of a pod, according to all policies that select the pod.
 fn admitted(rendered: &Rendered, pod: &Pod<'_>, port: u64) -> Vec<Peer> {
     let mut peers = vec![];
     for policy in rendered.of_kind("NetworkPolicy") {
@@ -72,7 +72,7 @@ fn admitted(rendered: &Rendered, pod: &Pod<'_>, port: u64) -> Vec<Peer> {
                 continue;
             }
             let from = rule["from"].as_array();
-            // A pod selector alone means pods of the same namespace: only the release's are named so.
+            // A bare pod selector matches pods in the same namespace. The chart uses one only for the release's pods.
             let inside = from.is_some_and(|f| f.iter().all(|peer| peer["podSelector"]["matchLabels"].is_object()));
             peers.push(if inside { Peer::Inside } else { Peer::Outside });
         }

@@ -7,29 +7,29 @@ use anyhow::{Context, Result, ensure};
 use bonghwa_testkit::tools;
 use serde_json::Value;
 
-/// The values that are tried, below the chart's `ci`, each with a Kubernetes that it is meant for.
+/// The values files in the chart's `ci` directory that are tested, each with its Kubernetes version.
 pub const CASES: [(&str, &str); 6] = [
     ("single", "1.30.0"),
     ("single-s3", "1.30.0"),
     ("cluster", "1.30.0"),
     ("cluster-zones", "1.30.0"),
     ("cluster-rebuild", "1.30.0"),
-    // Zones from the pods' labels, which 1.35 brought.
+    // This case reads zones from pod labels, which needs Kubernetes 1.35.
     ("cluster-keda", "1.35.0"),
 ];
 
-/// The release and the namespace that everything is rendered for. A release that bears the
-/// product's name is the hard case: its services could be taken for configuration.
+/// The release name and the namespace for all rendering. A release named after the product is the hard case: the server
+/// could mistake the environment variables of its services for configuration.
 pub const RELEASE: &str = "bonghwa";
 pub const NAMESPACE: &str = "telemetry";
 
-/// What a release consists of.
+/// The rendered manifests of a release.
 pub struct Rendered {
     pub text: String,
     pub objects: Vec<Value>,
 }
 
-/// A pod as a workload or the test describes it.
+/// A pod definition, from a workload's template or from the `helm test` pod.
 pub struct Pod<'a> {
     pub owner: &'a Value,
     pub labels: &'a Value,
@@ -44,9 +44,9 @@ pub fn chart() -> PathBuf {
     repository().join("charts/bonghwa")
 }
 
-/// Runs Helm: what it printed, or what it complained of.
+/// Runs Helm. Returns its output, as `Ok` if it succeeded and as `Err` if it failed.
 pub fn helm(args: &[&str]) -> Result<std::result::Result<String, String>> {
-    // Helm keeps what it learns of a cluster in the user's home.
+    // Use a temporary home directory, because Helm caches cluster information there.
     let home = tempfile::tempdir()?;
     let mut command = Command::new(tools::helm()?);
     command.args(args).env("HOME", home.path()).stdin(Stdio::null());
@@ -55,7 +55,7 @@ pub fn helm(args: &[&str]) -> Result<std::result::Result<String, String>> {
     Ok(if output.status.success() { Ok(stdout) } else { Err(stdout + &stderr) })
 }
 
-/// Renders the chart with a file of `ci` and more arguments of Helm's.
+/// Renders the chart with a values file from `ci` and with extra Helm arguments.
 pub fn try_render(case: &str, kubernetes: &str, more: &[&str]) -> Result<std::result::Result<Rendered, String>> {
     let chart = chart().display().to_string();
     let values = format!("{chart}/ci/{case}-values.yaml");
@@ -70,7 +70,7 @@ pub fn try_render(case: &str, kubernetes: &str, more: &[&str]) -> Result<std::re
     }
 }
 
-/// Renders what must render.
+/// Renders the chart, and fails if Helm reports an error.
 pub fn render(case: &str, kubernetes: &str, more: &[&str]) -> Result<Rendered> {
     try_render(case, kubernetes, more)?.map_err(|complaint| anyhow::anyhow!("{case} with {more:?}: {complaint}"))
 }
@@ -80,7 +80,7 @@ pub fn all() -> Result<Vec<(&'static str, Rendered)>> {
     CASES.into_iter().map(|(case, kubernetes)| Ok((case, render(case, kubernetes, &[])?))).collect()
 }
 
-/// The documents of a YAML file. A key that is there twice is an error.
+/// Parses the documents of a YAML file. A duplicate key is an error.
 pub fn documents(text: &str) -> Result<Vec<Value>> {
     let mut found = vec![];
     for document in text.split("\n---").filter(|d| !d.trim().is_empty()) {
@@ -102,7 +102,7 @@ impl Rendered {
         self.objects.iter().find(|o| o["kind"] == kind && o["metadata"]["name"] == name)
     }
 
-    /// The pods of all workloads, and those that stand alone.
+    /// Returns the pod templates of all workloads, and the standalone pods.
     pub fn pods(&self) -> Vec<Pod<'_>> {
         let kinds = ["StatefulSet", "Deployment", "DaemonSet", "Job", "Pod"];
         self.objects.iter().filter(|o| kinds.iter().any(|kind| o["kind"] == *kind)).map(Pod::of).collect()
@@ -115,7 +115,7 @@ impl<'a> Pod<'a> {
         Pod { owner, labels: &pod["metadata"]["labels"], spec: &pod["spec"] }
     }
 
-    /// Kind and name of what the pod comes from.
+    /// Returns the kind and the name of the object that defines the pod.
     pub fn name(&self) -> String {
         let word = |value: &Value| value.as_str().unwrap_or("?").to_owned();
         format!("{} {}", word(&self.owner["kind"]), word(&self.owner["metadata"]["name"]))
@@ -127,13 +127,13 @@ impl<'a> Pod<'a> {
         wanted.into_iter().all(|(key, value)| self.labels.get(key) == Some(value))
     }
 
-    /// The containers, those that run before the others included.
+    /// Returns all containers, including init containers.
     pub fn containers(&self) -> impl Iterator<Item = &Value> {
         let lists = ["initContainers", "containers"].map(|list| &self.spec[list]);
         lists.into_iter().flat_map(|list| list.as_array().into_iter().flatten())
     }
 
-    /// The number of a container port that a service names.
+    /// Returns the number of the container port that a service targets.
     pub fn port(&self, target: &Value) -> Option<u64> {
         let mut ports = self.containers().flat_map(|c| c["ports"].as_array().into_iter().flatten());
         ports.find(|p| p["name"] == *target || p["containerPort"] == *target)?["containerPort"].as_u64()

@@ -1,4 +1,4 @@
-//! From one preset to the other, and what an upgrade or a restart must leave alone.
+//! Tests a switch from one preset to the other, and the things that an upgrade or a restart must not change.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ fn the_cluster_takes_over_the_addresses_of_the_single_node() -> Result<()> {
         };
         ensure!(ports(&before)? == ports(&after)?, "{name} changes its ports");
     }
-    // A StatefulSet of the same name would have to be of the same make: most of its fields cannot be changed.
+    // The presets must not share a StatefulSet name, because most fields of a StatefulSet are immutable.
     let workloads = |rendered: &Rendered| -> BTreeSet<String> { rendered.pods().iter().map(|p| p.name()).collect() };
     let (before, after) = (workloads(&before), workloads(&after));
     let both: Vec<_> = before.intersection(&after).collect();
@@ -44,7 +44,7 @@ fn values_that_change_later_touch_no_fixed_field() -> Result<()> {
     Ok(())
 }
 
-/// Only a change of what pods run with restarts them. Scaling is no such change.
+/// Pods restart only when their own settings change. Scaling must not restart them.
 #[test]
 fn a_scale_in_restarts_nobody() -> Result<()> {
     let template = |replicas: &str| -> Result<Vec<Value>> {
@@ -65,7 +65,7 @@ fn a_scale_in_restarts_nobody() -> Result<()> {
     Ok(())
 }
 
-/// A restart must never take two replicas of a partition, nor a quorum of meta.
+/// A restart must never stop two replicas of a partition, or a quorum of meta nodes, at the same time.
 #[test]
 fn restarts_and_evictions_go_one_by_one() -> Result<()> {
     for (case, strategy) in [("cluster", "RollingUpdate"), ("cluster-zones", "OnDelete")] {
@@ -77,7 +77,7 @@ fn restarts_and_evictions_go_one_by_one() -> Result<()> {
             ensure!(spec["updateStrategy"]["type"] == strategy, "{case}: {}", spec["updateStrategy"]);
             ensure!(spec["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Retain", "{case}: {spec}");
             if strategy == "OnDelete" {
-                // What the rollout-operator goes by.
+                // The rollout-operator relies on these labels.
                 let labels = &pod.owner["metadata"]["labels"];
                 ensure!(labels["rollout-group"] == "bonghwa-ingester", "{labels}");
                 ensure!(pod.labels["name"] == pod.owner["metadata"]["name"], "{}", pod.labels);
@@ -109,7 +109,7 @@ fn an_upgrade_that_would_lose_nodes_is_refused() -> Result<()> {
         (&[meta, ingester], "cluster", "ingester.replicas=6", None),
         (&[meta, ingester], "cluster", "meta.replicas=5", Some("meta.replicas is 5, and 3 meta nodes run")),
         (&[meta, ingester], "cluster-zones", "meta.replicas=3", Some("would remove StatefulSet bonghwa-ingester with")),
-        // Another release's.
+        // This StatefulSet belongs to another release.
         (&[("other-ingester", "other", 3)], "cluster-zones", "meta.replicas=3", None),
     ] {
         let said = upgrade(runs, case, set)?.map(|_| ());
@@ -133,7 +133,7 @@ fn turning_autoscaling_on_keeps_the_pods_that_run() -> Result<()> {
     Ok(())
 }
 
-/// Renders an upgrade of a release whose workloads run already: (name, component, replicas).
+/// Renders an upgrade of a running release. `runs` has the name, component and replica count of each workload.
 fn upgrade(runs: &[(&str, &str, u64)], case: &str, set: &str) -> Result<std::result::Result<Rendered, String>> {
     let set_of = |(name, component, replicas): &(&str, &str, u64)| {
         let release = if *component == "other" { "other" } else { render::RELEASE };
@@ -165,7 +165,7 @@ fn upgrade(runs: &[(&str, &str, u64)], case: &str, set: &str) -> Result<std::res
     render::try_render(case, "1.35.0", &more)
 }
 
-/// What discovery and a look-up of StatefulSets get.
+/// Returns the mock response to an API discovery request or a StatefulSet lookup.
 fn answer(path: &str, sets: &[Value]) -> (u16, String) {
     let version = json!({ "groupVersion": "apps/v1", "version": "v1" });
     let group = json!({ "name": "apps", "versions": [version], "preferredVersion": version });

@@ -1,4 +1,4 @@
-//! Values that cannot work are refused before anything is installed, with the value and the remedy.
+//! The chart rejects invalid values before it installs anything. The error names the value and says how to fix it.
 
 use anyhow::{Result, ensure};
 
@@ -7,7 +7,7 @@ use crate::render;
 #[test]
 fn values_that_cannot_work_are_refused() -> Result<()> {
     for (case, set, expected) in [
-        // By the schema: unknown names, wrong types, values out of range.
+        // The schema rejects unknown names, wrong types and values out of range.
         ("single", "presett=cluster", &["presett"][..]),
         ("single", "preset=huge", &["preset", "cluster"]),
         ("single", "ingester.replica=3", &["ingester", "replica"]),
@@ -26,7 +26,7 @@ fn values_that_cannot_work_are_refused() -> Result<()> {
         ("cluster", "image.digest=latest", &["image/digest"]),
         ("cluster", "services.otlp.type=Elsewhere", &["services/otlp/type"]),
         ("cluster-zones", "ingester.zones.list[0].name=eu-west-1a-long", &["ingester/zones/list/0/name"]),
-        // By the templates: values that do not fit each other.
+        // The templates reject values that conflict with each other.
         ("single", "preset=cluster", &["objectStore.url is \"\"", "s3://bucket/prefix"]),
         ("cluster", "objectStore.url=file:///data", &["objectStore.url is \"file:///data\"", "all pods reach"]),
         ("cluster", "ingester.replicas=2", &["ingester.replicas is 2", "replicationFactor 3"]),
@@ -49,7 +49,7 @@ fn values_that_cannot_work_are_refused() -> Result<()> {
             anyhow::bail!("{case} takes {set}");
         };
         for words in expected {
-            // The schema's errors write paths with slashes, some versions of Helm with dots.
+            // Schema errors separate the parts of a path with slashes, or with dots in some Helm versions.
             let said = complaint.contains(words) || complaint.contains(&words.replace('/', "."));
             ensure!(said, "{case} with {set}: the complaint lacks {words:?}: {complaint}");
         }

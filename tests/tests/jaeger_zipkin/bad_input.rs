@@ -100,7 +100,7 @@ async fn false_lengths_deep_nesting_and_millions_of_items_cost_little_memory() -
 #[tokio::test(flavor = "multi_thread")]
 async fn the_rate_limit_of_traces_applies() -> Result<()> {
     let mut server = Server::start_with(Store::Local, &[("BONGHWA_LIMITS__UNNAMED__TRACES_RATE", "1")]).await?;
-    // The first request empties the bucket.
+    // The first request uses up the rate limit's token bucket.
     ZipkinJson.send(&server, &[], ZipkinJson.recorded()).await?;
     for protocol in Protocol::ALL {
         assert_eq!(protocol.send(&server, &[], protocol.recorded()).await?.0, protocol.status(429, 8));

@@ -1,4 +1,4 @@
-//! Each field of a span arrives in its OTLP field.
+//! Each field of a Jaeger or Zipkin span must be stored in the matching OTLP field.
 
 use std::io::Write as _;
 use std::time::Duration;
@@ -104,7 +104,7 @@ async fn jaeger_conventions_are_translated() -> Result<()> {
     let ids = |trace: u64, span: u64| [field(1, &trace.to_be_bytes()), field(2, &span.to_be_bytes())].concat();
     let reference = |trace, span, kind| field(4, &[ids(trace, span), vec![0x18, kind]].concat());
     let start = prost::Message::encode_to_vec(&(START / 1_000_000));
-    // The trace id of each case is its position, from 1.
+    // The trace id of each case is its position in this list, starting at 1.
     let cases = [
         (vec![reference(1, 7, 1), reference(1, 8, 0)], "1<8 Unspecified 0..0 Unset() [] link 1/7"),
         (

@@ -92,7 +92,7 @@ async fn trace(server: &Server, tenant: &str, id: &str) -> Result<Vec<String>> {
     Ok(lines.into_iter().map(|(_, line)| Vec::from_iter(line.split_whitespace()).join(" ")).collect())
 }
 
-/// Times are nanoseconds since [`START`]. `2<1` is the span 2 with the parent 1.
+/// Formats a span as one line. Times are nanoseconds since [`START`]. `2<1` means span 2 with parent span 1.
 fn line(span: &Span) -> String {
     let time = |nanos: u64| nanos as i64 - START as i64 * 1000;
     let hex = |id: &[u8]| format!("{:x}", id.iter().fold(0, |id, byte| id << 8 | u128::from(*byte)));

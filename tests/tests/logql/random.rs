@@ -46,7 +46,7 @@ impl Record {
         }
     }
 
-    /// Attributes vary in type and spelling, and one is too rare for a column of its own.
+    /// Encodes the record as OTLP. Attributes vary in type and spelling, and one is too rare to get its own column.
     fn otlp(&self) -> Value {
         let string = |key: &str, value: String| json!({ "key": key, "value": { "stringValue": value } });
         let mut attributes = vec![
@@ -65,7 +65,7 @@ impl Record {
         json!({ "resource": { "attributes": resource }, "scopeLogs": [{ "logRecords": [record] }] })
     }
 
-    /// Returns a stage that has to do with this record, and the same filter in Rust.
+    /// Returns a random LogQL stage built from this record's values, and the equivalent filter in Rust.
     fn stage(&self, rng: &mut StdRng) -> (String, Test<'_>) {
         let Record { order, user, body, .. } = self;
         let part: String =
@@ -97,7 +97,7 @@ async fn answer(server: &Server, form: &[(&str, String)]) -> Result<Value> {
     Ok(serde_json::from_str(&body)?)
 }
 
-/// Reads three pages.
+/// Reads three pages of a query's result, and compares them with the expected records.
 async fn check_lines(
     server: &Server,
     rng: &mut StdRng,
@@ -163,7 +163,7 @@ async fn check_series(
     Ok(())
 }
 
-/// Checks that a part of an id skips granules, in LogQL and in SQL.
+/// Checks that a search for a part of an id skips granules, in LogQL and in SQL.
 async fn check_needle(server: &Server, record: &Record, base: i64) -> Result<()> {
     let needle = &record.body[7..21];
     let query = format!("{{service_name=~`.+`}} |~ `(?i){}`", needle.to_uppercase());

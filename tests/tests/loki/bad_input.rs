@@ -99,7 +99,7 @@ async fn a_line_of_ten_megabytes_is_refused_and_the_longest_valid_line_works() -
     stop_with_bounded_memory(server, 1024).await
 }
 
-/// `STREAMS` sets the number of streams. Above the default, a query may hit a limit if it says so.
+/// `STREAMS` sets the number of streams. With more than the default, a query may hit a limit, but must report it.
 #[tokio::test(flavor = "multi_thread")]
 async fn many_streams() -> Result<()> {
     const DEFAULT: usize = 20_000;

@@ -1,4 +1,4 @@
-//! Deletes by LogQL.
+//! Tests deleting log lines with a LogQL query.
 
 use super::*;
 
@@ -68,7 +68,7 @@ async fn compaction_removes_the_lines_after_the_cancel_period() -> Result<()> {
     has(&with_status(400, request(&server, Method::DELETE, &cancel)).await?, "force=true")?;
     server.flush().await?;
     server.compact().await?;
-    // The compactor may have closed the delete already. Without the delete, nothing can hide a stored line.
+    // The compactor may have closed the delete already. Remove the delete, so that it cannot hide lines still stored.
     send(request(&server, Method::DELETE, &format!("{cancel}&force=true"))).await?;
     equal(get(&server, "delete").await?, json!([]))?;
     shows(&server, &KEPT).await?;

@@ -22,7 +22,7 @@ const DEADLINE: Duration = Duration::from_secs(60);
 /// The stream that [`push`] writes to.
 const SHOP: &str = r#"{app="shop"}"#;
 
-/// Returns a time in Unix nanoseconds.
+/// Returns the time `seconds` ago, in Unix nanoseconds.
 fn ago(seconds: i64) -> i64 {
     SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos() as i64 - seconds * SECOND
 }
@@ -70,7 +70,7 @@ async fn push(server: &Server, lines: &[(i64, impl AsRef<str>)]) -> Result<()> {
     push_to(server, "shop", lines).await
 }
 
-/// Returns the lines of all streams, oldest first. Lines of one time keep the order of the answer.
+/// Returns the lines of all streams, oldest first. Lines with equal timestamps keep their order from the response.
 fn lines(streams: &Value) -> Vec<String> {
     let mut entries = Vec::from_iter(items(streams).flat_map(|stream| items(&stream["values"])));
     entries.sort_by_key(|entry| text(&entry[0]));

@@ -1,4 +1,4 @@
-//! Pages of lines, with a cursor.
+//! Tests paging through log lines with a cursor.
 
 use super::*;
 
@@ -6,7 +6,7 @@ use super::*;
 async fn lines_of_one_time_keep_their_arrival_order() -> Result<()> {
     let mut server = Server::start(Store::Local).await?;
     let time = ago(3 * 3600);
-    // The texts are not in alphabetical order. Lines of one time span pushes, blocks and pages.
+    // The texts are not in alphabetical order. Lines with equal timestamps are spread over pushes, blocks and pages.
     let sent = Vec::from_iter((0..100).map(|n| (time + n / 45, format!("line {}", n * 37 % 100))));
     for (number, lines) in sent.chunks(20).enumerate() {
         push(&server, lines).await?;

@@ -1,5 +1,5 @@
-//! Replays the requests of the YAML files in this directory: by GET, by POST and with the doubled prefix, before and after
-//! a flush.
+//! Replays the requests of the YAML files in this directory: by GET, by POST, and with the path prefix
+//! `/loki/api/v1` written twice. Each request runs before and after a flush.
 //!
 //! A file has the data (`push` by tenant, or `otlp`) and `cases`. All data is in one past hour. `<5>` stands for its
 //! fifth second in Unix nanoseconds, `<5s>` for the same in Unix seconds, and `<hour>` for the hour in RFC 3339.

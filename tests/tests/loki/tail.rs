@@ -12,14 +12,15 @@ use super::*;
 struct Tail(WebSocketStream<TcpStream>);
 
 impl Tail {
-    /// Follows the shop. `more` may add stages and parameters.
+    /// Opens a live tail on the `SHOP` stream. `more` may add stages and parameters.
     async fn open(server: &Server, more: &str, headers: &[(&'static str, &str)]) -> Result<Self> {
         let url = request(server, Method::GET, &format!("tail?query={SHOP}{more}")).build()?.url().clone();
         let mut request = url.as_str().replacen("http", "ws", 1).into_client_request()?;
         for (name, value) in headers {
             request.headers_mut().insert(*name, value.parse()?);
         }
-        // With a fixed buffer, the kernel cannot hide a slow reader.
+        // Fix the size of the receive buffer. Otherwise the kernel would grow it, and the server would not see a slow
+        // reader.
         let socket = TcpSocket::new_v4()?;
         socket.set_recv_buffer_size(128 << 10)?;
         Ok(Tail(client_async(request, socket.connect(url.authority().parse()?).await?).await?.0))
@@ -35,7 +36,7 @@ impl Tail {
         serde_json::from_str(frame.to_text()?).with_context(|| format!("{frame:?}"))
     }
 
-    /// Returns the lines before this one. No line may be dropped.
+    /// Reads until the line `last` arrives, and returns the lines before it. Fails if the server dropped any line.
     async fn before(&mut self, last: &str) -> Result<Vec<String>> {
         let mut found = Vec::new();
         while found.pop_if(|line| line == last).is_none() {
@@ -74,7 +75,7 @@ async fn each_line_comes_once(ingester: &Server, querier: &Server) -> Result<()>
 
     let sent = Vec::from_iter((0..60).map(|n| format!("line {n:02}")));
     for (n, line) in sent.iter().enumerate() {
-        // Two of three lines are older than lines that the reader has already.
+        // Two of every three lines arrive out of order: they are older than lines that were already delivered.
         push(ingester, &[(ago([0, 60, 7200][n % 3]), line.as_str()), (ago(0), "noise")]).await?;
         push_to(ingester, "mail", &[(ago(0), "another stream")]).await?;
         if n % 7 < 2 {
@@ -95,7 +96,7 @@ async fn a_delay_lets_late_lines_catch_up() -> Result<()> {
     let mut server = Server::start(Store::Local).await?;
     let mut delayed = Tail::open(&server, "&delay_for=2", &[]).await?;
     let mut direct = Tail::open(&server, "", &[]).await?;
-    // This line is not due during the test, however slow the machine is.
+    // This line is five minutes in the future, so the delayed tail holds it back even on a slow machine.
     push(&server, &[(ago(-300), "not due")]).await?;
     direct.before("not due").await?;
     let time = ago(0);

@@ -1,4 +1,4 @@
-//! Volumes and patterns of so many lines that they are estimated.
+//! Tests the volume and pattern endpoints with so many lines that the results are estimates.
 
 use super::*;
 

@@ -38,7 +38,8 @@ pub struct History {
 }
 
 impl History {
-    /// Writes samples to one Prometheus. A second one runs on its snapshot, and adds tombstones.
+    /// Writes samples to one Prometheus. Then starts a second Prometheus on a snapshot of the first, and adds
+    /// tombstones.
     pub async fn write(dir: &Path) -> Result<Self> {
         let start = (now() / DAY - 2) * DAY + 7;
         let first = Self::serve(dir.into()).await?;
@@ -90,7 +91,7 @@ impl History {
 }
 
 fn samples(start: i64) -> Vec<Series> {
-    // The intervals change by the largest amount that fits into each width of the encoding, and by more.
+    // The interval changes by the largest amount that fits each bit width of the timestamp encoding, and also by more.
     let intervals = [10, 10, 8202, 10, 65_546, 10, 524_298, 10, 900_000, 15_000, 15_002];
     let values = [0.0, 1.0, 1.0, -1.5, 1e300, f64::MIN_POSITIVE, f64::INFINITY, STALE, f64::NAN, -0.1, 1.0 / 3.0, 7.0];
     let uneven = intervals.iter().cycle().zip(values.iter().cycle()).scan(start, |time, (interval, value)| {

@@ -45,7 +45,7 @@ fn same(a: &Value, b: &Value) -> bool {
 
 async fn compare(server: &Server, history: &History) -> Result<()> {
     let raw = ["old", "uneven", "deleted", "integers", "floats", "mixed"].map(|name| format!("{name}[30d]"));
-    // Stale markers show only in instant selectors, which these subqueries evaluate.
+    // Staleness markers affect only instant selectors, so these subqueries evaluate instant selectors.
     let steps = ["uneven[3d:1m]", "integers[3d:1m]", "floats[3d:1m]", "mixed[3d:1m]", "count_over_time(old[30d])"];
     let time = (now() / 1000).to_string();
     for query in raw.iter().map(String::as_str).chain(steps) {
@@ -173,7 +173,7 @@ async fn a_journal_keeps_rows_from_being_stored_twice() -> Result<()> {
     let (_, blocks) = backfill(dir.path()).await?;
     let journal = dir.path().join("journal").display().to_string();
     import(&server, dir.path(), &["--journal", &journal, "--end", "now-10d"], 0, &["imported 400"]).await?;
-    // Cut the last line, as a crash could. The server has stored that request.
+    // Truncate the journal's last line, as a crash could. The server has already stored that line's request.
     let lines = std::fs::read(&journal)?;
     std::fs::write(&journal, &lines[..lines.len() - 5])?;
     import(&server, dir.path(), &["--journal", &journal], 0, &["skipped 200", "imported 400"]).await?;

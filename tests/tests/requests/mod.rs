@@ -1,4 +1,4 @@
-//! Requests of three records each, whose second one a case changes.
+//! Builds OTLP requests with three records each. A test case changes the second record.
 
 use bonghwa_testkit::Generator;
 use bonghwa_testkit::generate::any;
@@ -18,10 +18,10 @@ pub use opentelemetry_proto::tonic::trace::v1::Span as SpanMessage;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, span};
 use prost::Message as _;
 
-/// Text that a case replaces with bytes that are no UTF-8.
+/// A test case replaces this text with bytes that are not valid UTF-8.
 pub const MARKER: &str = "@@marker@@";
 
-/// Three records; `change` sees the second.
+/// Builds three records, and applies `change` to the second.
 fn three<T>(make: impl Fn(u64) -> T, change: impl Fn(&mut T)) -> Vec<T> {
     let now = Generator::now();
     let mut records: Vec<T> = (0..3).map(|n| make(now + n)).collect();
@@ -33,7 +33,7 @@ fn resource(service: &str) -> Option<Resource> {
     Some(Resource { attributes: vec![attribute("service.name", text(service))], ..Default::default() })
 }
 
-/// Log records.
+/// Encodes a request with three log records.
 pub fn logs(service: &str, change: impl Fn(&mut Log)) -> Vec<u8> {
     let make = |time_unix_nano| Log { time_unix_nano, body: Some(text("a body")), ..Default::default() };
     let scope_logs = vec![ScopeLogs { log_records: three(make, change), ..Default::default() }];
@@ -41,7 +41,7 @@ pub fn logs(service: &str, change: impl Fn(&mut Log)) -> Vec<u8> {
     ExportLogsServiceRequest { resource_logs }.encode_to_vec()
 }
 
-/// Spans.
+/// Encodes a request with three spans.
 pub fn spans(service: &str, change: impl Fn(&mut SpanMessage)) -> Vec<u8> {
     let make = |time: u64| SpanMessage {
         trace_id: vec![1; 16],
@@ -56,7 +56,7 @@ pub fn spans(service: &str, change: impl Fn(&mut SpanMessage)) -> Vec<u8> {
     ExportTraceServiceRequest { resource_spans }.encode_to_vec()
 }
 
-/// Points of one gauge.
+/// Encodes a request with three points of one gauge.
 pub fn metrics(service: &str, change: impl Fn(&mut Point)) -> Vec<u8> {
     let make = |time_unix_nano| Point { time_unix_nano, value: double(1.5), ..Default::default() };
     let data = Some(Data::Gauge(Gauge { data_points: three(make, change) }));
@@ -76,12 +76,12 @@ pub fn double_attribute(key: &str, value: f64) -> KeyValue {
     attribute(key, any(any_value::Value::DoubleValue(value)))
 }
 
-/// So many attributes.
+/// Returns `count` different attributes.
 pub fn many(count: usize) -> Vec<KeyValue> {
     (0..count).map(|n| attribute(&format!("key.{n}"), text("value"))).collect()
 }
 
-/// A list in a list, so many levels deep.
+/// Returns lists that are nested `levels` deep.
 pub fn nested(levels: usize) -> AnyValue {
     (0..levels).fold(text("bottom"), |inner, _| any(any_value::Value::ArrayValue(ArrayValue { values: vec![inner] })))
 }

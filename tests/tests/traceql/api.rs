@@ -1,4 +1,4 @@
-//! The answers of Tempo's and Jaeger's APIs field by field, the commands, and rules.
+//! Checks the responses of the Tempo and Jaeger APIs field by field. Also tests commands and rules for traces.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Queries over many spans, which need several rounds and granules.
+//! Tests queries over so many spans that they read several granules, in several rounds.
 
 use bonghwa_testkit::{Store, seed};
 use rand::Rng;
@@ -9,7 +9,7 @@ use super::*;
 #[tokio::test]
 async fn the_first_traces_are_found_wherever_their_spans_are() -> Result<()> {
     let (server, base) = (Server::start(Store::Local).await?, base_time()?);
-    // Ten roots share each start. The children arrive later, and their starts are in another order.
+    // Ten root spans share each start time. The child spans arrive later, with start times in a different order.
     let (all, duration) = (1..3_000, |n: i64| n * 37 % 1_000);
     let roots = Vec::from_iter(all.clone().map(|n| format!("{n}1 - {} 1 root rare={}", n / 10, n % 401 == 0)));
     for some in roots.chunks(1_000) {

@@ -30,7 +30,7 @@ async fn answer(question: &RequestBuilder) -> Result<(u16, String)> {
     Ok((answer.status().as_u16(), answer.text().await?))
 }
 
-/// One question reads every column, and the other one goes through an index.
+/// Returns two queries. One reads every column, and the other uses an index.
 async fn questions(server: &Server, signal: Signal) -> Result<[RequestBuilder; 2]> {
     let sql = |query: &str| server.http().post(server.url("/api/v1/sql")).json(&json!({ "query": query }));
     let indexed = match signal {
@@ -133,7 +133,7 @@ async fn a_bad_get_stays_in_no_cache() -> Result<()> {
     let env = [BY_HAND, ("BONGHWA_QUERY__CACHE_DISK_BYTES", "128MiB")];
     let mut server = Server::start_with(Store::S3(s3.clone()), &env).await?;
     add_blocks(&server, &oracle).await?;
-    // The first query meets a bad footer, and the second one bad pages.
+    // The first query reads a corrupt footer, and the second reads corrupt pages.
     for query in ["SELECT max(severity_number + 1) FROM logs", "SELECT max(body) FROM logs"] {
         s3.faults().set(FaultMix { garbled: 1.0, ..Default::default() });
         let answer = server.sql().ask(query, "application/json").await?.text();

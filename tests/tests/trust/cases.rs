@@ -1,4 +1,4 @@
-//! Small inputs of kinds that people have reported against systems like this one. Some lie in `tests/cases`.
+//! Small inputs based on bugs that people have reported in similar systems. Some inputs are in `tests/cases`.
 
 use std::fs;
 

@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 use crate::{LONG, send};
 
-/// The preface of HTTP/2, and empty settings.
+/// The HTTP/2 connection preface, followed by an empty SETTINGS frame.
 const HTTP2: &str = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 
 #[tokio::test(flavor = "multi_thread")]
@@ -45,7 +45,7 @@ async fn an_old_grpc_connection_is_told_to_go_away() -> Result<()> {
     const GOAWAY: u8 = 7;
     let mut server = Server::start_with(Store::Local, &[("BONGHWA_DISTRIBUTOR__MAX_CONNECTION_AGE", "1s")]).await?;
     let mut stream = TcpStream::connect(server.otlp_grpc()).await?;
-    // With one request, `POST /`, so that it is not closed for its silence.
+    // Send one request (`POST /`), so that the server does not close the connection as idle.
     stream.write_all(&[HTTP2.as_bytes(), b"\0\0\x03\x01\x05\0\0\0\x01\x83\x86\x84"].concat()).await?;
     let (mut head, mut payload) = ([0; 9], Vec::new());
     while head[3] != GOAWAY {

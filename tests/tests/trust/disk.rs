@@ -1,4 +1,4 @@
-//! A disk of 100 MB that something else fills to the last byte.
+//! Tests a 100 MB disk that other data fills completely.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -17,7 +17,7 @@ const DISK: &str = "SMALL_DISK";
 
 on_every_store!(a_full_disk_loses_nothing);
 
-/// Runs this test again in a mount namespace of its own, where it has the disk.
+/// Runs the current test again in a private mount namespace, where the small disk is mounted.
 fn with_small_disk() -> Result<()> {
     let disk = tempfile::tempdir()?;
     let script = format!(r#"mount -t tmpfs -o size=100000000 small "${DISK}" && exec "$0" --exact "$1""#);
@@ -83,7 +83,7 @@ async fn a_cluster_takes_writes_while_one_disk_is_full() -> Result<()> {
     })
     .await?;
     let sender = nodes[1].sender();
-    // Some of these services belong to each partition.
+    // The request has enough services that every partition gets some of them.
     let write = async || {
         let service = |n| json!({ "resource": { "attributes": [{ "key": "service.name", "value": { "stringValue": format!("s{n}") } }] }, "scopeLogs": [{ "logRecords": [{}] }] });
         let request = nodes[1].http().post(nodes[1].url("/v1/logs")).header("x-scope-orgid", "other");

@@ -1,4 +1,4 @@
-//! What is stored stays true, and no ordinary fault loses data.
+//! Tests that stored data stays correct, and that ordinary faults lose no data.
 
 mod blocks;
 mod cases;
@@ -19,7 +19,7 @@ use bonghwa_testkit::{Generator, Node, Oracle, Sender, Server, Signal, wait};
 const LONG: Duration = Duration::from_secs(120);
 const DAY: u64 = 86_400_000_000_000;
 
-/// Every query reads the store.
+/// These settings disable all caches, so that every query reads the object store.
 const NO_CACHES: [(&str, &str); 4] = [
     ("BONGHWA_QUERY__FOOTER_CACHE_BYTES", "0B"),
     ("BONGHWA_QUERY__SERIES_CACHE_BYTES", "0B"),
@@ -27,7 +27,7 @@ const NO_CACHES: [(&str, &str); 4] = [
     ("BONGHWA_QUERY__CACHE_MEMORY_BYTES", "0B"),
 ];
 
-/// A number that the environment may raise, for a longer run by hand.
+/// Reads a number from an environment variable, or returns the default. Set the variable for a longer manual run.
 fn scale(variable: &str, default: u64) -> u64 {
     std::env::var(variable).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
 }
@@ -73,7 +73,7 @@ async fn eventually(what: &str, check: impl AsyncFn() -> Result<()>) -> Result<(
     wait::until(what, LONG, paced).await
 }
 
-/// Waits until a running load got so many more records acked.
+/// Waits until the server has acked `more` additional records from the running load.
 async fn acks(oracle: &Oracle, more: usize) -> Result<()> {
     let wanted = oracle.total() + more;
     eventually("records are acked", async || {

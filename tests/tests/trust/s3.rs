@@ -11,7 +11,7 @@ use crate::{NO_CACHES, add_blocks, eventually, files, send};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// A server with two blocks of each signal, over a store that now begins to fail.
+/// Starts a server, writes two blocks of each signal, and then injects these faults into the object store.
 async fn filled(faults: FaultMix) -> Result<(Server, Arc<S3>, Oracle)> {
     let (s3, oracle) = (S3::start(seed::draw("s3")).await?, Oracle::default());
     let compactor = [
@@ -32,7 +32,7 @@ async fn compact(server: &Server) -> Result<()> {
     Ok(())
 }
 
-/// The parts mostly wait, so they run together.
+/// The scenarios spend most of their time waiting, so they run concurrently.
 #[tokio::test(flavor = "multi_thread")]
 async fn queries_and_compactions_outlast_a_bad_store() -> Result<()> {
     tokio::try_join!(throttled(), slow_uploads(), cut_connections(), gone()).map(drop)

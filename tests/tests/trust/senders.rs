@@ -1,4 +1,5 @@
-//! Real senders lose no record because of an answer's status. `OUTAGE_SECONDS` says how long each fault lasts.
+//! The server's error statuses must not make real senders drop records. `OUTAGE_SECONDS` sets how long each fault
+//! lasts.
 
 use std::time::{Duration, Instant};
 
@@ -20,7 +21,7 @@ fn outage() -> Duration {
     Duration::from_secs(scale("OUTAGE_SECONDS", 30))
 }
 
-/// The parts mostly wait, so they run together.
+/// The scenarios spend most of their time waiting, so they run concurrently.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_record_is_missing_after_a_fault() -> Result<()> {
     tokio::try_join!(backlog_of_prometheus(), stalled_bodies(), outage_behind_a_collector(), large_requests()).map(drop)
@@ -61,7 +62,7 @@ async fn feed(collector: &Collector, oracle: &Oracle) -> Result<()> {
     Ok(())
 }
 
-/// A link that passes only the first 400 bytes of each connection while the fault lasts.
+/// Runs a TCP proxy. While the fault lasts, it forwards only the first 400 bytes that each client sends.
 async fn stalling_link(listener: TcpListener, server: String) -> Result<()> {
     let start = Instant::now();
     loop {

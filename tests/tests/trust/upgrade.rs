@@ -1,4 +1,5 @@
-//! Three nodes are restarted one by one, under load. If `UPGRADE_FROM` names a release's binary, they begin with it.
+//! Restarts three nodes one by one, under load. If `UPGRADE_FROM` names the binary of a release, the nodes first run
+//! that binary.
 
 use std::sync::Arc;
 
@@ -29,7 +30,7 @@ async fn a_rolling_upgrade_loses_nothing() -> Result<()> {
         acks(&oracle, 1000).await?;
         load.end().await?;
         send(&nodes[at].sender(), &oracle, 100).await?;
-        // Nodes of both versions read the tails and the blocks of both.
+        // Nodes of each version must read the tails and blocks that either version wrote.
         for path in ["/admin/flush", "/admin/compact"] {
             oracle.check(&nodes[(at + 1) % 3].sql()).await?;
             eventually(path, async || {
