@@ -1,7 +1,9 @@
-//! Tracks each tenant's active series. New series over the limit are rejected, while known series continue.
+//! Tracks each tenant's active series. At the limit, samples of new series are rejected, but samples of known series
+//! are still accepted.
 //!
-//! Each distributor counts series by identity, in two periods, so no write asks another node and no ack is undone. With
-//! n distributors, a tenant may reach n times its limit. A restart resets the count.
+//! Each distributor counts the distinct series that it saw in the current and the previous period. So a write needs no
+//! call to another node, and acked data is never rejected later. With n distributors, a tenant may reach n times its
+//! limit. A restart resets the count.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -24,7 +26,7 @@ const MOST: usize = 4_000_000;
 /// The JSON prefix of every exemplar. Counting these prefixes gives the number of exemplars in a row.
 const EXEMPLAR: &[u8] = b"{\"time_unix_nano\":";
 
-/// A set of series, each stored as a part of its identity hash.
+/// A set of series. Each series is represented by 64 bits derived from its hash.
 type Series = HashSet<u64, FixedState>;
 
 /// The series that this node received recently, for tenants with a series limit.
@@ -41,7 +43,8 @@ struct Periods {
 }
 
 impl ActiveSeries {
-    /// Rejects samples of new series once the tenant is at its limit (0: no limit). They do not count as written.
+    /// Rejects samples of new series once the tenant is at its limit (0: no limit). Subtracts the rejected samples from
+    /// `written`.
     pub(crate) fn keep(
         &self,
         tenant: &TenantId,

@@ -1,4 +1,5 @@
-//! Counters in memory, by tenant and key, that are written as samples every few seconds: see [`bonghwa_wire::derived`].
+//! Keeps counters in memory, by tenant and key, and writes them as samples every few seconds. A key identifies an
+//! operation or an edge of the service graph. See [`bonghwa_wire::derived`].
 //!
 //! Each node counts the spans that it received since it started. A retried request is counted again. A restart shows as
 //! a normal counter reset.
@@ -28,9 +29,10 @@ pub(crate) const FULL_TENANTS: usize = 10;
 pub struct CountingOptions {
     /// Time between two samples.
     pub interval: Duration,
-    /// Maximum active series per tenant. Further keys are not counted, and this is reported.
+    /// Maximum active series per tenant. At this limit, spans that need new series are left out, and a metric reports
+    /// their number.
     pub max_series: usize,
-    /// A key's series end after this time without new data.
+    /// The series of a key are marked stale and removed after this time without new data.
     pub forget_after: Duration,
     /// The node's name, for the label `__metrics_gen_instance`.
     pub instance: String,
@@ -55,7 +57,7 @@ struct Kept<C> {
     told: bool,
 }
 
-/// One append of a tenant's samples, and the keys whose first samples it holds.
+/// A batch of one tenant's samples. `begin` lists the keys whose first samples are in this batch.
 pub(crate) struct Samples<C: Counters> {
     pub tenant: TenantId,
     pub batch: Batch,
@@ -191,7 +193,7 @@ mod tests {
         span_metrics::count(&batch)
     }
 
-    /// Returns the values of one round of samples, and the number of new keys in it.
+    /// Builds one round of samples. Returns their values, and the batches that hold them.
     fn values(counting: &Counting<Counts>) -> (Vec<u64>, Vec<Samples<Counts>>) {
         let samples = counting.samples(60_000_000_000);
         let values = samples.iter().flat_map(|samples| match &samples.batch {

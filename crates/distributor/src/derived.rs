@@ -18,7 +18,7 @@ pub const OPERATION_SERIES: usize = span_metrics::Counts::SERIES;
 /// The number of series per edge of the service graph.
 pub const EDGE_SERIES: usize = service_graph::Counts::SERIES;
 
-/// A request's counts, held back until the request is acked.
+/// The span metrics and service graph data of one request. They are added to the counters only after the ack.
 #[derive(Default)]
 pub(crate) struct Uncounted {
     spans: Option<Counted>,
@@ -26,7 +26,7 @@ pub(crate) struct Uncounted {
 }
 
 impl Receiver {
-    /// Computes a request's counts without adding them yet.
+    /// Computes the counts for a request's spans, but does not add them to the counters yet.
     pub(crate) fn uncounted(&self, batch: &Batch) -> Uncounted {
         let Batch::Traces(spans) = batch else { return Uncounted::default() };
         Uncounted {

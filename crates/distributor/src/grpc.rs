@@ -1,8 +1,7 @@
-//! Writes over gRPC: OTLP's three `Export` calls, and Jaeger's `PostSpans`.
+//! Receives writes over gRPC: OTLP's three `Export` calls, and Jaeger's `PostSpans`.
 //!
-//! A unary call is one length-prefixed message in a body, so this reads it like an
-//! HTTP request: the message goes to the decoder as bytes, and the limits on
-//! compressed and decompressed size are the same as for HTTP.
+//! The body of a unary gRPC call is one length-prefixed message, so this module reads it like an HTTP request. The
+//! decoder gets the message as bytes. The limits on compressed and decompressed size are the same as for HTTP.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,7 +67,7 @@ pub fn refuse(status: StatusCode, message: &str) -> Response {
     failure(code, None, message)
 }
 
-/// Returns the message of a unary body, and whether it is compressed.
+/// Strips the prefix from the body of a unary gRPC call. Returns the message, and whether it is compressed.
 pub(crate) fn unframe(body: &Bytes) -> Result<(&[u8], bool), ReceiveError> {
     let error = |what: String| Err(ReceiveError::Frame(format!("the gRPC message {what}")));
     let Some((prefix, message)) = body.split_first_chunk::<PREFIX>() else {
@@ -112,7 +111,8 @@ fn code(error: &ReceiveError, status: StatusCode) -> Code {
 /// The result of a call. An error has a code, the delay before a retry, and a message.
 type Answer = Result<Outcome, (Code, Option<Duration>, String)>;
 
-/// Jaeger's response has no fields. If some spans are invalid, the valid ones are stored and the call fails.
+/// Handles Jaeger's `PostSpans`, whose response cannot report a partial success. If some spans are invalid, the valid
+/// ones are stored and the call fails.
 async fn post_spans(State(receiver): State<Arc<Receiver>>, headers: HeaderMap, body: Body) -> Response {
     let answer = receive(&receiver, Signal::Traces, Message::JaegerProtobuf, headers, body).await;
     let answer = answer.and_then(|outcome| match outcome.rejected {

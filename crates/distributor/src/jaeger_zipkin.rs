@@ -1,4 +1,4 @@
-//! Spans over HTTP in Jaeger's Thrift (`POST /api/traces`) and in Zipkin v2 (`POST /api/v2/spans`).
+//! Receives spans over HTTP, in Jaeger's Thrift format (`POST /api/traces`) and in Zipkin v2 (`POST /api/v2/spans`).
 
 use std::sync::Arc;
 
@@ -29,8 +29,8 @@ pub(crate) async fn zipkin(State(receiver): State<Arc<Receiver>>, headers: Heade
     receive(&receiver, "zipkin", Ok(Message::Zipkin(format)), &headers, body).await
 }
 
-/// Responds with 202 when the spans are durable. Neither protocol has a partial success. If some spans are invalid, it
-/// stores the valid ones and responds with 400 and the reason.
+/// Stores the spans, and responds with 202 when they are durable. Neither protocol can report a partial success. If
+/// some spans are invalid, the valid ones are stored, and the response is 400 with the reason.
 async fn receive(
     receiver: &Receiver,
     protocol: &str,

@@ -9,7 +9,7 @@ use bonghwa_protocol::v1::TenantRates;
 use bonghwa_wire::AttributeLimits;
 use parking_lot::Mutex;
 
-/// A sustained rate and the burst above it.
+/// A rate limit, with a sustained rate and a burst size.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Rate {
     /// The sustained rate, in bytes or samples per second.
@@ -65,7 +65,7 @@ impl Default for TenantLimits {
 
 struct Bucket {
     tokens: f64,
-    /// Tokens that did not fit into the bucket. Only [`Limits::admit_overdue`] spends them.
+    /// Unused tokens that overflowed the full bucket. Only [`Limits::admit_overdue`] spends them.
     saved: f64,
     at: Instant,
 }
@@ -86,9 +86,10 @@ pub(crate) struct Limits {
 const MAX_BUCKETS: usize = 100_000;
 /// A bucket that is unused for this long is full again, so it can be dropped.
 const FULL_AGAIN: Duration = Duration::from_secs(600);
-/// A tenant saves its unused rate for at most this many seconds.
+/// The cap on a tenant's saved tokens, in seconds of its sustained rate.
 const SAVED_SECONDS: f64 = 3600.0;
-/// A request is overdue when it was first refused this long ago. A queue of Prometheus holds about seven requests.
+/// A retried request is overdue if its first attempt was refused at least this long ago. The time is short because a
+/// Prometheus queue holds about seven requests, which are sent one after another.
 const OVERDUE: Duration = Duration::from_secs(3);
 /// The maximum number of refused requests that are remembered.
 const MAX_REFUSED: usize = 50_000;
@@ -126,8 +127,8 @@ impl Limits {
         Limits { limits, buckets: Mutex::default() }
     }
 
-    /// Returns the limits of a tenant. The catalog's run-time limits (`given`) have priority, then the tenant's
-    /// override in the configuration, then the configured default.
+    /// Returns the limits of a tenant. Limits set at run time in the catalog (`given`) have priority. Next comes the
+    /// tenant's override in the configuration, and then the configured default.
     pub(crate) fn of<'a>(&'a self, tenant: &TenantId, given: Option<&'a TenantRates>) -> &'a TenantRates {
         let limits = &self.limits;
         given
@@ -135,7 +136,7 @@ impl Limits {
             .unwrap_or_else(|| if *tenant == TenantId::default_tenant() { &limits.unnamed } else { &limits.named })
     }
 
-    /// Returns whether `cost` is a number of samples rather than of bytes.
+    /// Returns whether the signal's rate limit counts samples rather than bytes.
     pub(crate) fn counts_items(signal: Signal) -> bool {
         signal == Signal::Metrics
     }
@@ -175,10 +176,12 @@ impl Limits {
         Err(Limited { retry_after: Duration::from_secs_f64(wait.ceil()), message })
     }
 
-    /// Admits a refused remote write request after all, if it is overdue and the tenant has saved enough of its rate.
+    /// Admits a remote write request that exceeds the rate limit, if it is overdue and the tenant has enough saved
+    /// tokens.
     ///
-    /// Prometheus 2.42 loads its backlog into many queues. When it changes their number, it drops all that is not sent
-    /// within a minute. So a strict rate would lose samples, whatever status it answers with.
+    /// Prometheus 2.42 loads its backlog into many queues. When Prometheus changes the number of queues, it drops every
+    /// sample that it cannot send within a minute. So a strict rate limit would lose samples, whichever HTTP status the
+    /// distributor returned.
     pub(crate) fn admit_overdue(&self, tenant: &TenantId, request: u128, cost: f64, now: Instant) -> bool {
         let Buckets { by_tenant, refused, .. } = &mut *self.buckets.lock();
         let Some(bucket) = by_tenant.get_mut(&(tenant.clone(), Signal::Metrics)).filter(|bucket| bucket.saved >= cost)
@@ -197,7 +200,8 @@ impl Limits {
     }
 }
 
-/// Returns the limits on a tenant's series labels, given the global limits `all`.
+/// Returns the limits on a tenant's series labels. Each is the stricter of the tenant's own limit and the global limit
+/// in `all`.
 pub(crate) fn of_labels(rates: &TenantRates, all: AttributeLimits) -> AttributeLimits {
     let TenantRates { metrics_labels, metrics_label_name_bytes, metrics_label_value_bytes, .. } = *rates;
     let [count_of_all, key_of_all, value_of_all] = all.settings;

@@ -1,4 +1,4 @@
-//! Remote write within the process, for the scraper and the ruler.
+//! Lets the scraper and the ruler write samples in the remote write format, by a function call instead of HTTP.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::http::describe;
 use crate::metrics;
 use crate::receive::{Message, Outcome, Receiver, Request};
 
-/// The result of an accepted message.
+/// The result of a write that was accepted, although some of its samples may have been rejected.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Taken {
     /// The number of rejected samples. They must not be retried.
@@ -48,8 +48,8 @@ pub struct WriteError {
 
 impl Receiver {
     /// Writes an uncompressed `io.prometheus.write.v2.Request`. On `Ok`, all samples are durable and readable, except
-    /// those reported as lost. A message with an already used key is not stored. `source` is the protocol label for the
-    /// request metric.
+    /// those reported as lost. `key` is an idempotency key: a message that repeats an earlier key is not stored.
+    /// `source` becomes the `protocol` label of the request counter.
     pub async fn write(
         &self,
         source: &str,

@@ -4,10 +4,10 @@ use bonghwa_logql::{Line, Pipeline, Wanted, push_label_name};
 use bonghwa_model::Kind;
 use bonghwa_model::logs::LogBatch;
 
-/// A longer value stays only in the body.
+/// The maximum size of a field value that is copied into an attribute. A longer value stays only in the body.
 const MAX_VALUE_BYTES: usize = 1_024;
 
-/// Adds an attribute for each field that a body has, unless the record has that attribute already.
+/// Copies each of `fields` from a record's body into an attribute, unless the record already has that attribute.
 pub(crate) fn promote(batch: &mut LogBatch, fields: &[String]) {
     let wanted = Wanted::of(fields.iter().map(|field| {
         let mut name = String::new();

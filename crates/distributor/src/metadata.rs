@@ -22,7 +22,7 @@ pub(crate) struct MetadataCache {
 }
 
 impl MetadataCache {
-    /// Returns the number of the period in which a time (Unix nanoseconds) lies.
+    /// Returns the number of whole `AGAIN` periods between the Unix epoch and the given time.
     pub(crate) fn period(unix_nanos: i64) -> u64 {
         unix_nanos.max(0) as u64 / AGAIN.as_nanos() as u64
     }

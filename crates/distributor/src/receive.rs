@@ -1,7 +1,8 @@
-//! Handles one export request of any protocol: admit, decode, split, append.
+//! Handles a write request of any protocol: checks the limits, decodes the request, splits it by partition and appends
+//! the parts.
 //!
-//! A request above 16 MiB is appended in chunks, so that each fits into a message between nodes. After a failure, some
-//! chunks are visible before the sender retries.
+//! A request above 16 MiB is appended in chunks, so that each fits into a message between nodes. If such a request
+//! fails, queries may already see some of its chunks before the sender retries.
 
 use std::fmt;
 use std::sync::Arc;
@@ -167,13 +168,13 @@ impl Message {
         Ok(Received { decoded, written: Written::default(), metadata: Vec::new(), replica: None })
     }
 
-    /// Returns the compression that the protocol applies inside of any Content-Encoding.
+    /// Returns the compression that the protocol itself requires, in addition to any Content-Encoding.
     fn encoding(self) -> Encoding {
         if matches!(self, Message::Loki(Format::Protobuf)) { Encoding::Snappy } else { Encoding::Identity }
     }
 }
 
-/// The accepted and rejected parts of a write request.
+/// The result of a write request: how many items were accepted or rejected, and why.
 #[derive(Debug, Default)]
 pub(crate) struct Outcome {
     pub rejected: u64,
@@ -184,7 +185,7 @@ pub(crate) struct Outcome {
     pub passed_over: Option<String>,
 }
 
-/// Why nothing was accepted.
+/// The reason why a whole write request failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ReceiveError {
     #[error(transparent)]
@@ -260,7 +261,7 @@ impl Receiver {
             .await?;
         let (message, compressed) = if request.framed { crate::grpc::unframe(&body)? } else { (&body[..], true) };
         let encoding = if compressed { request.encoding } else { Encoding::Identity };
-        // Reject an empty remote write body. Even a message without series has a length prefix after compression.
+        // Reject an empty remote write body. A valid body is never empty, because snappy always writes a length prefix.
         if message.is_empty() && matches!(request.message, Message::RemoteWrite(_)) {
             return Err(ReceiveError::Empty);
         }
@@ -372,7 +373,7 @@ impl Receiver {
             let name = if decoded.rejected > 0 { name_of_kept(name, &decoded.batch) } else { name };
             let pieces = decoded.batch.heap_bytes().div_ceil(PIECE_BYTES);
             if let Some(max_age) = heartbeats {
-                // The client did not send the heartbeats, so they affect neither limits nor deduplication ids.
+                // Heartbeats are added by the server, so they affect neither the tenant's limits nor deduplication ids.
                 let max_age = i64::try_from(max_age.as_nanos()).unwrap_or(i64::MAX);
                 heartbeat::add(&mut decoded.batch, seam::unix_nanos(), max_age);
             }
@@ -463,7 +464,8 @@ impl Receiver {
     }
 }
 
-/// Returns whether the error means that the partition is leaving or has left the ring, and did not store the part.
+/// Returns whether the append failed because the partition is leaving or has left the ring. In that case, the data was
+/// not stored.
 fn wants_newer_ring(error: &RpcError) -> bool {
     matches!(error.kind, RpcErrorKind::Sealed | RpcErrorKind::NotFound)
 }
@@ -477,7 +479,8 @@ fn request_name(tenant: &TenantId, signal: Signal, key: &[u8]) -> u128 {
     hasher.digest128()
 }
 
-/// Returns the name of a partly rejected request. A retry may keep other rows, and must then not be dropped as a duplicate.
+/// Returns the deduplication id of a partly rejected request. The id depends on the accepted rows, because a retry may
+/// have different rows accepted, and must then not be dropped as a duplicate.
 fn name_of_kept(name: u128, kept: &Batch) -> u128 {
     let series = if let Batch::Metrics(points) = kept { &points.series[..] } else { &[] };
     let marks = kept.times().iter().map(|time| *time as u64).chain(series.iter().map(|[high, _]| *high));

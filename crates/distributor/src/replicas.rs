@@ -1,9 +1,9 @@
-//! Deduplicates high-availability Prometheus replicas. Only the elected replica's samples are accepted, until it is
-//! silent for too long.
+//! Deduplicates high-availability Prometheus replicas. Only the elected replica's samples are accepted. If it sends
+//! nothing for too long, another replica is elected.
 //!
-//! The catalog records the elected replica. Every distributor reads the catalog, so all agree, and a write calls meta
-//! only for a change. A distributor that receives from the elected replica updates its last-seen time, about three
-//! times per failover timeout.
+//! The catalog records the elected replica. Every distributor reads the catalog, so all distributors agree. A write
+//! calls meta only when that record must change. A distributor that receives samples from the elected replica updates
+//! the replica's last-seen time, about three times per failover timeout.
 //!
 //! The election survives a restart, but a failover may happen up to a third of the timeout too early, and two
 //! distributors may briefly accept both replicas. The replica's name is a label, so the other replica's requests are
@@ -22,7 +22,7 @@ use bonghwa_wire::ReplicaLabels;
 use bonghwa_wire::remote_write::Replica;
 use parking_lot::Mutex;
 
-/// The distributor tells meta that the elected replica is alive. It does so this many times per failover timeout.
+/// How many times per failover timeout the distributor tells meta that the elected replica is alive.
 const NOTES: u32 = 3;
 
 /// How high-availability Prometheus replicas are identified and elected.
@@ -54,7 +54,7 @@ pub(crate) fn passed_over(replica: &Replica, elected: &str) -> String {
     format!("the samples of replica {name:?} of {cluster:?} are not taken: {elected:?} is elected, and sends")
 }
 
-/// What the local catalog says about the election, when a replica's request arrives.
+/// The state of an election according to this node's copy of the catalog, at the time a replica's request arrives.
 #[derive(Debug, PartialEq)]
 enum Known<'a> {
     /// The named replica is elected and was seen recently.
@@ -80,7 +80,7 @@ impl Clock {
     }
 }
 
-/// The elections of one distributor.
+/// Tracks which replica of each Prometheus cluster is elected, for one distributor.
 pub(crate) struct Replicas {
     failover_after: Duration,
     meta: Arc<dyn MetaClient>,
@@ -148,7 +148,8 @@ fn decide<'a>(known: Option<&'a v1::ElectedReplica>, sender: &str, now: i64, fai
     }
 }
 
-/// Allows the next update of the last-seen time when it is dropped, even if the request was cancelled.
+/// A guard for a running update of the last-seen time. Dropping the guard allows the next update, so a cancelled
+/// request cannot block later ones.
 struct Noting<'a> {
     of: &'a Mutex<HashSet<(TenantId, String)>>,
     key: (TenantId, String),

@@ -1,4 +1,4 @@
-//! Splitting a batch over the partitions of its signal.
+//! Splits a batch over the partitions of its signal.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -12,13 +12,14 @@ use bonghwa_ring::{ShardSet, ShardWidth, ShardWidthOptions, TenantRing, key};
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-/// Chooses partitions from the newest catalog's ring. A service's measured rate decides how many it gets.
+/// Chooses partitions from the ring in the newest catalog. A service with a higher measured ingest rate gets more
+/// partitions.
 pub(crate) struct Router {
     widths: Mutex<HashMap<Signal, ShardWidth>>,
     started: Instant,
 }
 
-/// A part of a batch and the partition that takes it.
+/// A part of a batch, and the partition that it is sent to.
 pub(crate) struct Part {
     pub partition: String,
     pub batch: Batch,
@@ -95,7 +96,8 @@ impl Router {
     }
 }
 
-/// Returns the number of rows that the client sent. Heartbeats follow them, and may differ on a retry.
+/// Returns the number of rows that the client sent. This excludes the heartbeat rows at the end of the batch, which may
+/// differ on a retry.
 fn sent(batch: &Batch) -> usize {
     let common = batch.common();
     let is_heartbeats = |group: &Group| common.scopes.get(group.scope as usize).is_some_and(|s| s.name == SCOPE);

@@ -29,7 +29,8 @@ pub enum Error {
     /// The template is invalid, or failed during rendering.
     #[error("{0}")]
     Failed(String),
-    /// The template called `query`. Put the query's result into [`Context::answers`], and render the template again.
+    /// Rendering needs the result of a call to the `query` function. Put that result into [`Context::answers`], and
+    /// render the template again.
     #[error("the query {0:?} was not answered")]
     Query(String),
 }

@@ -12,7 +12,8 @@ use crate::Value;
 
 const MARKERS: [&str; 3] = ["bytesValue", "doubleValue", "kvlistValue"];
 
-/// Returns whether a map with this one key must be wrapped to stay a map.
+/// Returns whether `key` is reserved for encoding a type, like `bytesValue`. A map whose only key is reserved must be
+/// wrapped in `kvlistValue`, or it would be decoded as that type.
 pub fn is_marker(key: &str) -> bool {
     MARKERS.contains(&key)
 }

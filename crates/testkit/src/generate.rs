@@ -74,7 +74,7 @@ pub const SERVICES: [&str; 4] = ["frontend", "checkout", "payment", "inventory"]
 /// The values of the attribute `http.route`.
 pub const ROUTES: [&str; 5] = ["/", "/cart", "/cart/{id}", "/checkout", "/products/{id}"];
 
-/// What a test knows of one record.
+/// The values of one generated record. Tests use them to compute the expected query results.
 #[derive(Clone, Debug)]
 pub struct Record {
     /// Unique in the run. It is sent as the string attribute `record.id`. For a metric point, it is the value or sum.

@@ -9,9 +9,9 @@ use crate::metrics::{Function, Metrics};
 use crate::series::{Cell, Series, to_labels};
 use crate::{Exemplar, Expr, Field, Query, Value, Values, typed_labels};
 
-/// A quantile ignores this many low bits of each value. Its error is then below 2 %.
+/// Quantiles group values into buckets by dropping this many low bits of each float. The error stays below 2 %.
 const IGNORED_BITS: u32 = 47;
-/// The bits of a float that are all zero in a power of two.
+/// The mask for the fraction bits of an `f64`. These bits are all zero if the number is a power of two.
 const FRACTION: u64 = (1 << 52) - 1;
 
 /// The number that a span contributes to its series.
@@ -19,7 +19,7 @@ const FRACTION: u64 = (1 << 52) - 1;
 pub struct Measure {
     /// The number. A duration is in nanoseconds.
     pub raw: f64,
-    /// Whether the number is a duration, which series show in seconds.
+    /// Whether the number is a duration. Durations are converted to seconds in the query result.
     pub is_duration: bool,
 }
 
@@ -35,13 +35,13 @@ pub struct Collector {
     metrics: Metrics,
     fields: Vec<Field>,
     series: Series,
-    /// For `compare()`: the other spans, and the selected spans.
+    /// The counts for `compare()`: first for the baseline (the unselected spans), then for the selected spans.
     compared: [Compared; 2],
     is_duration: bool,
 }
 
 impl Collector {
-    /// Creates a collector for the steps of a selection. Returns `None` if the query is a search.
+    /// Creates a collector for the time steps of `selection`. Returns `None` if the query is not a metrics query.
     pub fn new(query: &Query, selection: &Selection) -> Option<Self> {
         let (metrics, fields) = (query.metrics.clone()?, query.fields.clone());
         Some(Collector {
@@ -58,20 +58,21 @@ impl Collector {
         self.series.bytes
     }
 
-    /// Returns the fields that choose a span's series, and the expression of its measure. With them, a caller can find the
-    /// [`Self::series`] once for many spans. Returns `None` for `compare()`, which counts each span in many series.
+    /// Returns the query's `by()` fields, and the expression that computes each span's [`Measure`]. A caller can use
+    /// them to group spans, and then call [`Self::series`] only once per group. Returns `None` for `compare()`, which
+    /// counts each span in many series.
     pub fn grouping(&self) -> Option<(Vec<usize>, Expr)> {
         let Metrics { function, value, by, .. } = &self.metrics;
         (!matches!(function, Function::Compare { .. })).then(|| (by.iter().map(|(_, at)| *at).collect(), value.clone()))
     }
 
-    /// Returns the number of a span's series.
+    /// Returns the index of the series that a span belongs to. Creates the series if it is new.
     pub fn series(&mut self, span: Values<'_, '_>) -> usize {
         self.series.number(&Vec::from_iter(self.metrics.by.iter().map(|(name, at)| (name.as_str(), span(*at)))))
     }
 
-    /// Adds a span that starts at a time, in Unix nanoseconds. If the span becomes the exemplar of its step, returns a
-    /// number for [`Self::identify`].
+    /// Adds a span to a series. `time` is the span's start time, in Unix nanoseconds. If the span becomes the exemplar
+    /// of its step, returns the exemplar's index, which the caller passes to [`Self::identify`].
     #[inline(always)]
     pub fn add_to(&mut self, series: usize, time: i64, Measure { raw, is_duration }: Measure) -> Option<usize> {
         let at = self.series.cell(series, time)?;
@@ -104,7 +105,8 @@ impl Collector {
         is_largest.then_some(at)
     }
 
-    /// Gives an exemplar its trace id, unless a span with another start has replaced it in the meantime.
+    /// Sets the trace id of an exemplar. Does nothing if the exemplar's start time is no longer `time`, because then
+    /// another span has become the exemplar.
     pub fn identify(&mut self, exemplar: usize, time: i64, trace_id: u128) {
         let max = &mut self.series.cells[exemplar].max;
         if max.time == time {
@@ -131,7 +133,8 @@ impl Collector {
         None
     }
 
-    /// Calls `each` with the labels of each series, its samples by Unix millisecond, and one exemplar for each step.
+    /// Calls `each` once per series, with its labels, its samples and at most one exemplar per step. Sample times are
+    /// in Unix milliseconds.
     pub fn finish<E>(
         &mut self,
         mut each: impl FnMut(Labels, Vec<(i64, f64)>, Vec<Exemplar>) -> Result<(), E>,
@@ -151,7 +154,7 @@ impl Collector {
                 let labels = typed_labels(&series.labels[number]).chain(extra.map(|(name, at)| (name, Value::Float(at))));
                 let times = (1..).map(|step: i64| series.start.saturating_add(step.saturating_mul(series.step)) / 1_000_000);
                 let samples = times.zip(series.cells_of(number)).filter_map(|(time, cell)| Some((time, cell.map(value).or(missing)?)));
-                // A count says nothing about one span, so its exemplar is drawn on the line of the series.
+                // For counts and rates, one span has no value of its own. Its exemplar gets the value of the series.
                 let exemplar = |cell: &Cell| Exemplar { value: if is_count { value(cell) } else { cell.max.value / unit }, ..cell.max };
                 let fits = |one: &Exemplar| !matches!(extra, Some(("__bucket", top)) if one.value > top || one.value <= top / 2.0);
                 let exemplars = series.cells_of(number).flatten().map(exemplar).filter(|one| one.trace_id != 0 && fits(one));

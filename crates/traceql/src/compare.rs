@@ -1,4 +1,5 @@
-//! `compare()` counts the values of all attributes, separately for the selected spans and for the others.
+//! Implements `compare()`. It counts how often each attribute value occurs, separately for the selected spans and for
+//! all other spans (the baseline).
 
 use std::collections::BTreeSet;
 
@@ -11,11 +12,11 @@ const META: &str = "__meta_type";
 /// The number of distinct values that are counted for an attribute. Further values count only in the total.
 const MAX_VALUES: usize = 1_000;
 
-/// One of the two groups of spans.
+/// The counts for one group of spans: either the selection or the baseline.
 pub(crate) struct Compared {
     group: &'static str,
     attributes: HashMap<String, Attribute>,
-    /// The series that count the attributes of a resource, by its JSON.
+    /// A cache from the JSON of a resource's attributes to the indexes of the series that count those attributes.
     resources: HashMap<String, Vec<usize>>,
 }
 
@@ -31,7 +32,8 @@ impl Compared {
         Compared { group, attributes: HashMap::default(), resources: HashMap::default() }
     }
 
-    /// Counts one field of a span that starts at a time. The field may be the JSON of all attributes of a scope.
+    /// Counts the value of one span field, in the step that contains the span's start `time`. If the field is a JSON
+    /// object with all attributes of a scope, each attribute is counted separately.
     pub fn add(&mut self, series: &mut Series, time: i64, (name, field): (&str, &Field), value: Value<'_>) {
         let (Field::Attributes(scope), Value::Text(json)) = (field, &value) else {
             return self
@@ -55,7 +57,8 @@ impl Compared {
         }
     }
 
-    /// Returns the series of an attribute's total and of its value.
+    /// Returns the indexes of two series. The first counts all spans with this attribute, and the second counts the
+    /// spans where it has this value.
     fn series_of(&mut self, series: &mut Series, name: &str, value: Value<'_>) -> [Option<usize>; 2] {
         let attribute = match self.attributes.get_mut(name) {
             _ if value == Value::Nil => return [None; 2],
@@ -81,7 +84,8 @@ fn count(series: &mut Series, number: usize, time: i64) {
     }
 }
 
-/// Keeps the series of the most frequent values of each attribute. An attribute that had more gets an error series.
+/// Keeps only the series for the `top` most frequent values of each attribute. If an attribute has more values than
+/// that, adds a series labelled `__meta_error="__too_many_values__"` to report this.
 pub(crate) fn keep_most_frequent(series: &mut Series, numbers: &mut Vec<usize>, top: usize) {
     let spans = |number| series.cells_of(number).flatten().map(|cell| cell.count as i64).sum::<i64>();
     numbers.sort_by_cached_key(|number| (-spans(*number), &series.labels[*number]));

@@ -19,7 +19,7 @@ pub enum Expr {
     Not(Box<Expr>),
     /// Tests whether a value is missing.
     IsNil(Box<Expr>),
-    /// Tests a text with a regular expression. The flag says whether it must match, or must not.
+    /// Tests a text against a regular expression. The flag is true for `=~` and false for `!~`.
     Matches(Box<Expr>, Regex, bool),
     /// A logical operator, a comparison or arithmetic.
     Binary(Box<Expr>, BinaryOp, Box<Expr>),
@@ -55,7 +55,7 @@ impl Expr {
         op.is_comparison().then_some((*field, *op, value))
     }
 
-    /// Returns whether the expression reads a field that passes a test.
+    /// Returns whether the expression reads any field for which `test` returns true.
     pub fn reads(&self, test: &dyn Fn(usize) -> bool) -> bool {
         match self {
             Expr::Constant(_) => false,
@@ -86,7 +86,7 @@ impl Expr {
         })
     }
 
-    /// Joins two filters with `And` or `Or`, and leaves out a needless `true`.
+    /// Joins two filters with `And` or `Or`. Simplifies the result if either filter is the literal `true`.
     pub(crate) fn join(self, op: BinaryOp, other: Expr) -> Expr {
         match (op, self.is_true(), other.is_true()) {
             (BinaryOp::And, true, _) | (BinaryOp::Or, _, true) => other,
@@ -95,7 +95,7 @@ impl Expr {
         }
     }
 
-    /// Returns a weaker filter, without the conditions that need the whole trace.
+    /// Returns this filter without the conditions that need the whole trace. The result may accept more spans.
     pub(crate) fn without_trace(&self, fields: &[Field]) -> Expr {
         match self {
             _ if !self.reads(&|field| fields[field].needs_trace()) => self.clone(),

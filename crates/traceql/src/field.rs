@@ -7,7 +7,7 @@ use crate::Type;
 /// A field of a span.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Field {
-    /// A field that OpenTelemetry defines, or that follows from the trace.
+    /// A built-in field. OpenTelemetry defines it, or it is computed from the trace.
     Intrinsic(Intrinsic),
     /// An attribute, by its scope and key.
     Attribute(Scope, String),
@@ -17,11 +17,11 @@ pub enum Field {
     Attributes(Scope),
 }
 
-/// The owner of an attribute.
+/// The part of the trace data that an attribute belongs to, such as the span or its resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[allow(missing_docs)]
 pub enum Scope {
-    /// The span, or its resource if the span lacks the attribute.
+    /// The query names no scope. The attribute is looked up in the span first, and then in its resource.
     Unscoped,
     Span,
     Resource,
@@ -30,7 +30,7 @@ pub enum Scope {
     Instrumentation,
 }
 
-/// A built-in field. [`INTRINSICS`] has the names.
+/// A built-in field. [`INTRINSICS`] lists the names that queries use for these fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(missing_docs)]
 pub enum Intrinsic {
@@ -57,7 +57,7 @@ pub enum Intrinsic {
     NestedParent,
 }
 
-/// Each intrinsic with its type and its names. Answers use the first name.
+/// Each intrinsic with its type and its names. Query results use the first name.
 pub const INTRINSICS: [(Intrinsic, Type, &[&str]); 21] = [
     (Intrinsic::Name, Type::String, &["name", "span:name"]),
     (Intrinsic::Status, Type::Status, &["status", "span:status"]),
@@ -86,7 +86,7 @@ impl Scope {
     /// All scopes that have a name.
     pub const NAMED: [Scope; 5] = [Scope::Span, Scope::Resource, Scope::Event, Scope::Link, Scope::Instrumentation];
 
-    /// Returns the word before the dot in an attribute's name.
+    /// Returns the scope's prefix in a query, such as `span` in `span.http.route`.
     pub fn name(self) -> &'static str {
         ["", "span", "resource", "event", "link", "instrumentation"][self as usize]
     }

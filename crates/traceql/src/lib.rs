@@ -1,8 +1,8 @@
-//! TraceQL, without I/O, clocks or async.
+//! Parses and evaluates TraceQL. This crate uses no I/O, clocks or async code.
 //!
-//! [`Query::parse`] lists the [`Field`]s that a query reads. Its [`Query::candidates`] filter tests one span alone, and
-//! finds the traces worth loading. [`Query::spansets`] then evaluates a whole [`Trace`]. For a metrics query, a
-//! [`Collector`] turns the selected spans into series.
+//! [`Query::parse`] parses a query and lists the [`Field`]s that it reads. [`Query::candidates`] returns a filter on
+//! single spans, which the caller uses to decide which traces to load. [`Query::spansets`] then evaluates the query on
+//! a whole [`Trace`]. For a metrics query, a [`Collector`] turns the selected spans into series.
 
 mod collector;
 mod compare;

@@ -1,7 +1,8 @@
-//! The metrics stages of a query, and their plan for `timeseries`.
+//! The metrics stages of a query, and their compilation into a query plan of the `timeseries` crate.
 //!
-//! The collector gives each series one finished value per step. The plan applies only the stages after the function.
-//! The lookback of the evaluation is the length of a step's window.
+//! The collector computes the metrics function, such as `rate()`, and gives each series one value per step. The plan
+//! applies only the later stages, such as `topk`. The evaluation's lookback is used as the length of each step's time
+//! window.
 
 use std::ops::RangeInclusive;
 
@@ -15,7 +16,7 @@ pub(crate) struct Metrics {
     pub function: Function,
     /// The number that each span contributes.
     pub value: Expr,
-    /// The labels of the series, each with the position of its field.
+    /// The names of the labels that group the spans, each with the position of its field in `Query::fields`.
     pub by: Vec<(String, usize)>,
     pub after: Vec<After>,
 }
@@ -30,7 +31,8 @@ pub(crate) enum Function {
     Avg,
     Quantiles(Vec<f64>),
     Histogram,
-    /// Counts the `top` values of each attribute, for the spans that pass the filter in this time, and for the others.
+    /// Counts the `top` most frequent values of each attribute in two groups of spans. The selection has the spans that
+    /// pass `filter` and start within `time`. The baseline has all other spans.
     Compare {
         filter: Expr,
         top: usize,
@@ -38,7 +40,7 @@ pub(crate) enum Function {
     },
 }
 
-/// A stage that works on the series of the function.
+/// A stage after the metrics function. It transforms the series that the function produced.
 #[derive(Clone, Copy)]
 pub(crate) enum After {
     Top(AggregateOp, f64),
@@ -46,7 +48,7 @@ pub(crate) enum After {
 }
 
 impl Metrics {
-    /// Applies the arithmetic after the function to the value of an exemplar.
+    /// Applies the query's arithmetic stages, such as `* 100`, to the value of an exemplar.
     pub fn scaled(&self, value: f64) -> f64 {
         self.after.iter().fold(value, |value, stage| match *stage {
             After::Scalar { op, scalar, scalar_left: true } if !op.is_comparison() => float_op(op, scalar, value),
@@ -66,7 +68,8 @@ impl Compile for Query {
     }
 
     fn is_divisible(&self) -> bool {
-        // A series has zeros in all steps if it has a span in any step. Exemplars are not cached either.
+        // The time range cannot be split, because one span in any step gives its series zeros in all other steps. Also,
+        // the results cache does not store exemplars.
         false
     }
 

@@ -1,4 +1,5 @@
-//! The series of a metrics query while spans are added, with one cell for each step that has spans.
+//! Holds the series of a metrics query while spans are being added. A series has one cell (a running aggregate) for
+//! each step that has spans.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -8,12 +9,13 @@ use foldhash::HashMap;
 
 use crate::Value;
 
-/// Labels are text. So a label that holds a number or a boolean has a second label with this prefix, which names the type.
+/// Label values are stored as text. If a value is a number or a boolean, an extra label with this prefix records its
+/// type.
 const TYPE: &str = "__type_";
 
 type Pair<'a> = (&'a str, Value<'a>);
 
-/// A span that stands for its series in one step.
+/// An example span for one step of a series. It links the step to a trace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, PartialOrd)]
 pub struct Exemplar {
     /// The number that the span contributed.
@@ -24,7 +26,7 @@ pub struct Exemplar {
     pub trace_id: u128,
 }
 
-/// The spans of one series in one step.
+/// The running aggregate of the spans in one step of one series.
 #[derive(Default)]
 pub(crate) struct Cell {
     pub count: u64,
@@ -39,9 +41,9 @@ pub(crate) struct Cell {
 pub(crate) struct Series {
     pub labels: Vec<Labels>,
     pub cells: Vec<Cell>,
-    /// The position in `cells` for each step of each series, or `u32::MAX`.
+    /// For each step of each series, the index of its cell in `cells`. It is `u32::MAX` if the step has no spans.
     positions: Vec<u32>,
-    /// The number of each series. The key encodes its labels.
+    /// Maps the encoded labels of each series to the index of that series.
     numbers: HashMap<String, usize>,
     key: String,
     /// The first step starts after this time, in Unix nanoseconds.
@@ -72,7 +74,7 @@ impl Series {
         }
     }
 
-    /// Returns the number of the series with these labels, if it exists.
+    /// Returns the index of the series with these labels, if it exists.
     pub fn find(&mut self, labels: &[Pair<'_>]) -> Option<usize> {
         self.key.clear();
         for (name, value) in labels {
@@ -81,7 +83,7 @@ impl Series {
         self.numbers.get(&self.key).copied()
     }
 
-    /// Returns the number of the series with these labels, and adds the series if it is new.
+    /// Returns the index of the series with these labels, and adds the series if it is new.
     pub fn number(&mut self, labels: &[Pair<'_>]) -> usize {
         self.find(labels).unwrap_or_else(|| {
             self.bytes += 500 + 3 * self.key.len() + 36 * self.steps;
@@ -92,10 +94,11 @@ impl Series {
         })
     }
 
-    /// Returns the position in `cells` for a series at a time. Returns `None` outside the steps.
+    /// Returns the index in `cells` for the step of `series` that contains `time`, and creates the cell if needed.
+    /// Returns `None` if no step contains `time`.
     #[inline(always)]
     pub fn cell(&mut self, series: usize, time: i64) -> Option<usize> {
-        // A multiplication is much faster than a division. Its result can be wrong by one, which is then corrected.
+        // Multiply by the reciprocal, which is much faster than dividing. The result can be off by one, so correct it.
         let offset = time.saturating_sub(self.start + 1);
         let near = (offset as f64 * self.steps_per_nano) as i64;
         let rest = offset.wrapping_sub(near.wrapping_mul(self.step));
@@ -115,7 +118,7 @@ impl Series {
         self.cells.len() - 1
     }
 
-    /// Returns a series' cell for each step.
+    /// Returns the cell of each step of a series, or `None` for a step without spans.
     pub fn cells_of(&self, series: usize) -> impl Iterator<Item = Option<&Cell>> {
         self.positions[series * self.steps..][..self.steps].iter().map(|at| self.cells.get(*at as usize))
     }

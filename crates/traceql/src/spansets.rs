@@ -1,4 +1,4 @@
-//! Evaluates the pipeline of a query on one trace. A spanset is a group of its spans.
+//! Evaluates the pipeline of a query on one trace. A spanset is a group of spans from that trace.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,8 @@ use crate::{Expr, Field, Query, Trace, Value};
 pub struct Spanset {
     /// The sorted positions of the spans in [`Trace::spans`].
     pub spans: Vec<usize>,
-    /// The values of the `by()` stages and aggregates that the group passed, each with its text in the query.
+    /// The results of the query's `by()` stages and aggregates for this group. Each is named by its text in the query,
+    /// such as `count()`.
     pub attributes: Vec<(String, Value<'static>)>,
 }
 
@@ -23,7 +24,8 @@ pub(crate) enum Stage {
     Pipeline(Vec<Stage>),
     By(String, Expr),
     Coalesce,
-    /// Keeps the spansets whose aggregates pass a filter. In that filter, a field stands for one of the aggregates.
+    /// Keeps the spansets whose aggregates pass a filter, as in `count() > 2`. In this filter, `Expr::Field(i)` refers
+    /// to the aggregate at index `i`.
     Having(Expr, Vec<Aggregate>),
 }
 
@@ -67,12 +69,14 @@ impl Query {
         self.pipeline.candidates(&self.fields)
     }
 
-    /// Returns more filters on single spans. Every matching trace has, for each filter, a span that passes it.
+    /// Returns additional filters on single spans. A trace can match the query only if each of these filters accepts at
+    /// least one of its spans.
     pub fn companions(&self) -> Vec<Expr> {
         self.pipeline.companions(&self.fields)
     }
 
-    /// Returns whether the query must see whole traces. If not, it selects exactly the [`Query::candidates`].
+    /// Returns whether the query needs whole traces. If it does not, the [`Query::candidates`] filter alone decides
+    /// which spans match.
     pub fn needs_traces(&self) -> bool {
         self.fields.iter().any(Field::needs_trace) || !self.pipeline.is_filter()
     }
@@ -165,7 +169,7 @@ impl Spanset {
 }
 
 impl Aggregate {
-    /// Aggregates the numbers among some values. Returns nil if there is no number.
+    /// Aggregates the values that are numbers, and ignores the others. Returns nil if there is no number.
     fn apply(&self, values: impl Iterator<Item = Value<'static>>) -> Value<'static> {
         let numbers = Vec::from_iter(values.filter(|value| value.number().is_some()));
         let order = |a: &&Value, b: &&Value| a.order(b).unwrap_or(std::cmp::Ordering::Equal);
@@ -206,7 +210,8 @@ impl Relation {
         }
     }
 
-    /// Returns the spans of `right` that have, or lack, this relation to some span of `left`. Both lists are sorted.
+    /// Returns the spans of `right` that have this relation to some span of `left`. If `has` is false, returns the
+    /// other spans of `right` instead. Both lists must be sorted.
     fn select(self, Trace { nodes, .. }: &Trace, left: &[usize], right: &[usize], has: bool) -> Vec<usize> {
         let mut parents = Vec::from_iter(left.iter().filter_map(|span| nodes[*span].parent));
         parents.sort_unstable();

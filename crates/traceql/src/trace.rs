@@ -31,7 +31,7 @@ pub struct Trace {
     pub spans: Vec<Span>,
     /// The start of the earliest span, in Unix nanoseconds.
     pub start: i64,
-    /// The nanoseconds from the start to the latest end of a span.
+    /// The time from the start of the trace to the latest end of any span, in nanoseconds.
     pub duration: i64,
     pub(crate) nodes: Vec<Node>,
 }
@@ -43,15 +43,16 @@ pub(crate) struct Node {
     /// The position after the span's last descendant.
     pub end: usize,
     children: usize,
-    /// The number of spans between this span and its root. It is `None` if no root span leads here.
+    /// The depth in the tree, which is 0 for a root span. It is `None` if the span does not descend from a root span.
     depth: Option<usize>,
 }
 
 impl Trace {
-    /// Arranges spans. A span whose parent is missing starts a tree of its own. A cycle of parents is cut.
+    /// Builds the tree of spans. A span whose parent is missing starts a separate tree. If parent links form a cycle,
+    /// one link is ignored.
     pub fn new(mut all: Vec<Span>) -> Self {
         all.sort_by(|a, b| (a.start, a.id, &a.service, &a.name).cmp(&(b.start, b.id, &b.service, &b.name)));
-        // A sender may repeat a span in another batch.
+        // Remove duplicates, because a client may send the same span again in another batch.
         all.dedup_by(|a, b| (a.start, a.id, a.duration, &a.service) == (b.start, b.id, b.duration, &b.service));
         let start = all.first().map_or(0, |span| span.start);
         let end = all.iter().map(|span| span.start.saturating_add(span.duration)).fold(start, i64::max);
@@ -61,7 +62,7 @@ impl Trace {
             children.get_mut(&span.parent_id).filter(|_| span.parent_id != 0).unwrap_or(&mut tops).push(at);
         }
         tops.sort_by_key(|at| all[*at].parent_id != 0);
-        // All spans are tried again after the tops, because no top leads into a cycle.
+        // Visit the top-level spans first, and then all unvisited spans. No top-level span leads to a span in a cycle.
         let mut stack = Vec::from_iter(tops.into_iter().chain(0..all.len()).rev().map(|at| (at, None::<usize>)));
         let mut waiting = Vec::from_iter(all.into_iter().map(Some));
         let (mut spans, mut nodes) = (Vec::new(), Vec::<Node>::new());
@@ -81,7 +82,7 @@ impl Trace {
         Trace { spans, start, duration: end.saturating_sub(start), nodes }
     }
 
-    /// Returns the earliest span that names no parent.
+    /// Returns the earliest span that has no parent id.
     pub fn root(&self) -> Option<&Span> {
         self.spans.first().filter(|span| span.parent_id == 0)
     }
@@ -91,10 +92,12 @@ impl Trace {
         self.nodes[span].parent
     }
 
-    /// Returns the value of a field of a span. Both are given by their position.
+    /// Returns the value of one field of one span. `span` is an index into [`Trace::spans`], and `field` is an index
+    /// into `fields`.
     pub fn value(&self, fields: &[Field], span: usize, field: usize) -> Value<'_> {
         let Node { parent, end, children, depth } = self.nodes[span];
-        // Nested-set numbers count the steps into and out of spans in a depth-first walk. Tempo gives orphans 0.
+        // A depth-first walk numbers each span when it enters it (left) and when it leaves it (right). As in Tempo,
+        // these nested-set numbers are 0 for a span that does not descend from a root span.
         let left = |at: usize| self.nodes[at].depth.map_or(0, |depth| (2 * at + 1 - depth) as i64);
         match fields[field] {
             Field::Parent(own) => parent.map_or(Value::Nil, |parent| self.value(fields, parent, own)),

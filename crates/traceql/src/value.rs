@@ -11,7 +11,7 @@ use bonghwa_timeseries::{BinaryOp, float_op};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(missing_docs)]
 pub enum Type {
-    /// The type of an attribute is known only for each span.
+    /// An unknown type. The parser uses it for attributes, whose type can differ from span to span.
     Any,
     Nil,
     Boolean,
@@ -22,7 +22,7 @@ pub enum Type {
     Kind,
 }
 
-/// A value. It may borrow its text from a column.
+/// The value of a field or expression. A text value may be borrowed from a column of the stored data.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[allow(missing_docs)]
 pub enum Value<'a> {
@@ -85,7 +85,8 @@ impl Value<'_> {
         }
     }
 
-    /// Returns the value itself. For a field of events or links, returns the first value.
+    /// Returns the first item of a [`Value::Each`], which holds the values of events or links. Any other value is
+    /// returned unchanged.
     pub fn first(&self) -> &Self {
         if let Value::Each(items) = self { items.first().unwrap_or(self) } else { self }
     }
@@ -121,7 +122,7 @@ impl Value<'_> {
         if let Value::Float(value) = self.first() { Some(*value) } else { self.integer().map(|value| value as f64) }
     }
 
-    /// Orders two values. Returns `None` if their types do not fit together.
+    /// Compares two values. Returns `None` if their types cannot be compared.
     pub(crate) fn order(&self, other: &Value<'_>) -> Option<Ordering> {
         match (self, other, self.integer().zip(other.integer())) {
             (.., Some((a, b))) => Some(a.cmp(&b)),
@@ -132,7 +133,8 @@ impl Value<'_> {
         }
     }
 
-    /// Applies a test to a value. An array passes if one item does, or, for a negative test, if all items do.
+    /// Applies `test` to a value. An array passes if any item passes. For a negative operator such as `!=`, all items
+    /// must pass.
     pub(crate) fn passes(&self, is_negative: bool, test: &dyn Fn(&Value<'_>) -> bool) -> bool {
         match self {
             Value::Array(items) if is_negative => items.iter().all(test),

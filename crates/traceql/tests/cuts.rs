@@ -1,4 +1,4 @@
-//! Damages each query of the corpus at every position. The parser must answer each result without a panic.
+//! Damages each query in `tests/traceql` at every position. The parser must not panic on any damaged query.
 #![allow(clippy::unwrap_used)]
 
 mod support;

@@ -13,7 +13,8 @@ use super::{Kind, is_on, text};
 use crate::Notification;
 use crate::message::Markup;
 
-/// The visible characters of the built-in text. Escapes may double them, and Discord takes 4,096.
+/// The maximum number of visible characters in the built-in message text. Escaping may double the length, and Discord
+/// accepts at most 4,096 characters.
 const TEXT_BUDGET: usize = 2000;
 
 /// The named templates that Alertmanager files call or redefine, with their output here.

@@ -1,5 +1,5 @@
-//! Pairs the client and server spans of requests: see [`bonghwa_wire::service_graph`]. Waiting spans are only in
-//! memory, and are lost when the process exits.
+//! Pairs the client span and the server span of each request between services: see [`bonghwa_wire::service_graph`].
+//! Spans that wait for their matching span are kept only in memory, and are lost when the process exits.
 
 mod peers;
 #[cfg(test)]
@@ -29,18 +29,19 @@ use peers::Others;
 pub struct ServiceGraphOptions {
     /// Options for counting and for writing samples.
     pub counting: CountingOptions,
-    /// How long a span waits for the other side of its request.
+    /// How long a client span waits for its matching server span, or the reverse.
     pub wait: Duration,
     /// Maximum number of spans that wait for a matching span, per tenant on each distributor. Further spans are dropped
     /// from the graph and counted.
     pub max_items: usize,
-    /// Span attributes that name a peer which sends no spans itself. The first one that the span has is used.
+    /// Span attributes that name a called service which sends no spans itself, such as a database. The first of these
+    /// attributes that a span has is used.
     pub peer_attributes: Vec<String>,
     /// How spans are forwarded to other distributors for pairing. `None` means that there are no others.
     pub peers: Option<GraphPeers>,
 }
 
-/// Each tenant's graph, for the traces that this node owns.
+/// The service graph of each tenant. It covers the traces that are assigned to this node.
 pub(crate) struct ServiceGraph {
     options: ServiceGraphOptions,
     started: Instant,
@@ -64,8 +65,8 @@ impl ServiceGraph {
         &self.counting
     }
 
-    /// Adds the spans of a request, and forwards those of other nodes' traces. Returns the number of requests that were
-    /// not counted because there are too many edges.
+    /// Adds the spans of a write request. Forwards a span if its trace is assigned to another node. Returns the number
+    /// of requests between services that were not counted because the graph has too many edges.
     pub fn take(&self, catalog: &Catalog, tenant: &TenantId, found: Found) -> u64 {
         let Found { halves, mut settled } = found;
         let own = match &self.others {
@@ -75,7 +76,7 @@ impl ServiceGraph {
         self.pair(tenant, own, settled)
     }
 
-    /// Pairs the spans of this node's traces.
+    /// Pairs client and server spans of the traces that are assigned to this node.
     fn pair(&self, tenant: &TenantId, halves: Vec<Half>, mut settled: Settled) -> u64 {
         let now = self.started.elapsed();
         let mut tenants = self.waiting.lock();
@@ -89,7 +90,8 @@ impl ServiceGraph {
         if settled.is_empty() { 0 } else { self.counting.add(tenant, settled) }
     }
 
-    /// Expires spans that have waited too long. Returns the number of uncounted requests per tenant.
+    /// Removes spans that have waited too long for their matching span. Returns, per tenant, the number of requests
+    /// that were not counted because the graph has too many edges.
     pub fn expire(&self) -> Vec<(TenantId, u64)> {
         let now = self.started.elapsed();
         let mut tenants = self.waiting.lock();

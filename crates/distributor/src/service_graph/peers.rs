@@ -1,9 +1,9 @@
 //! Assigns each trace to a distributor, and forwards its spans there for pairing. Spans that cannot be sent in time are
 //! counted as dropped.
 //!
-//! After the ack, rendezvous hashing of the trace id picks an active distributor, so pairing needs no shared state and
-//! delays no ack. Some requests stay unpaired while distributors join or leave, and a stopping one loses its waiting
-//! spans. This affects only counters, never stored spans.
+//! After the ack, rendezvous hashing of the trace id picks an active distributor. So pairing needs no shared state, and
+//! never delays an ack. Some requests stay unpaired while distributors join or leave. A distributor that stops loses
+//! the spans that wait on it. This affects only counters, never stored spans.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
@@ -21,7 +21,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::counting::Counting;
 use crate::metrics;
 
-/// The role of nodes that take spans.
+/// The role of the nodes that spans can be forwarded to.
 const ROLE: &str = "distributor";
 /// The maximum number of spans per message to another node.
 const TOGETHER: usize = 1_000;

@@ -9,7 +9,7 @@ use super::*;
 
 const WAIT: Duration = Duration::from_secs(10);
 
-/// The endpoint of a distributor, set once the distributor exists.
+/// A fake network endpoint that passes calls to a distributor's graph. The graph is set after it is created.
 #[derive(Default)]
 struct Door(OnceLock<Arc<ServiceGraph>>);
 
@@ -64,7 +64,7 @@ fn sides(side: Side, requests: u8) -> Found {
     Found { halves: (1..=requests).map(half).collect(), settled: Settled::default() }
 }
 
-/// Returns the sum of a metric, over all that was counted.
+/// Returns the sum of all current samples of `metric` in a graph.
 fn counted(graph: &ServiceGraph, metric: &str) -> f64 {
     let mut sum = 0.0;
     for samples in graph.counting().samples(60_000_000_000) {
@@ -75,7 +75,7 @@ fn counted(graph: &ServiceGraph, metric: &str) -> f64 {
     sum
 }
 
-/// Lets tasks run until the metric's sum over the graphs reaches the expected value.
+/// Yields to other tasks until the sum of `metric` over all graphs equals `expected`.
 async fn until(graphs: &[&ServiceGraph], metric: &str, expected: f64) {
     for _ in 0..1_000 {
         if graphs.iter().map(|graph| counted(graph, metric)).sum::<f64>() == expected {

@@ -11,7 +11,8 @@ use crate::call::{Call, HOUR, Result, wrong};
 
 const INTRINSIC: &str = "intrinsic";
 
-/// Parses a query that may still be being typed. Of an invalid query, only the complete conditions between `&&` count.
+/// Parses a query that may be incomplete, because the user is still typing it. If the query is invalid, this splits it
+/// at `&&` and uses only the valid conditions.
 fn filter(text: &str) -> Result<Query> {
     let inside = text.trim().strip_prefix('{').and_then(|rest| rest.split('}').next()).filter(|_| !text.contains("||"));
     let filters = inside.unwrap_or_default().split("&&").take(16).map(|condition| format!("{{{condition}}}"));

@@ -1,4 +1,4 @@
-//! Numbers as the formats write them.
+//! Parses and formats numbers for the Prometheus text format and OpenMetrics.
 
 use std::borrow::Cow;
 

@@ -7,17 +7,18 @@ use crate::Field;
 use crate::spansets::Aggregate;
 
 const MAX_BYTES: usize = 128 << 10;
-/// Parsing and evaluation recurse once for each operator and parenthesis, so the number of tokens limits the stack.
+/// The maximum number of tokens. It bounds the stack depth, because parsing and evaluation recurse once for each
+/// operator and parenthesis.
 const MAX_TOKENS: usize = 2_000;
 const MAX_DEPTH: usize = 64;
 
-/// The operators with several characters. A longer one comes before its prefix.
+/// The operators that have more than one character. Longer ones come first, so that `!>>` is not read as `!>`.
 const SYMBOLS: &str = "!>> !<< &>> &<< >> << !> !< !~ &> &< &~ && || != =~ >= <=";
 
 #[derive(Clone, Default)]
 pub(super) struct Cursor<'a> {
     pub text: &'a str,
-    /// The text from the next token on.
+    /// The unread text, which starts at the next token.
     pub rest: &'a str,
     /// The position of the token that was read last.
     pub last: Span,
@@ -54,7 +55,7 @@ impl<'a> Cursor<'a> {
         if self.rest.is_empty() { Ok(()) } else { Err(self.expected("the end of the query")) }
     }
 
-    /// Returns the next word, number or operator. A string is represented by its opening quote.
+    /// Returns the next word, number or operator without consuming it. For a string, returns only the opening quote.
     pub fn peek(&self) -> &'a str {
         let text = self.rest;
         let is_number = text.strip_prefix('.').unwrap_or(text).starts_with(|c: char| c.is_ascii_digit());
@@ -76,7 +77,7 @@ impl<'a> Cursor<'a> {
         read(token).inspect(|_| self.advance_to(&self.rest[token.len()..]))
     }
 
-    /// Reads the next token if it is in a table, and returns its value.
+    /// Consumes the next token if `table` lists it, and returns the value that the table gives for it.
     pub fn one_of<T: Clone>(&mut self, table: &[(&str, T)]) -> Option<T> {
         self.take(|token| Some(table.iter().find(|(name, _)| *name == token)?.1.clone()))
     }
@@ -128,7 +129,7 @@ impl<'a> Cursor<'a> {
         })
     }
 
-    /// Fails at the last token unless a condition holds.
+    /// Returns an error that points at the last token if `condition` is false.
     pub fn require(&self, condition: bool, problem: &str) -> Result<()> {
         if condition { Ok(()) } else { Err(ParseError::new(self.text, self.last, problem)) }
     }
@@ -144,7 +145,7 @@ impl<'a> Cursor<'a> {
         ParseError::new(self.text, Span::new(start, start + self.peek().len()), message)
     }
 
-    /// Ends the current token where `rest` begins.
+    /// Consumes one token. `rest` is the text that follows it.
     pub fn advance_to(&mut self, rest: &'a str) {
         self.last = Span::new(self.text.len() - self.rest.len(), self.text.len() - rest.len());
         self.rest = skip_space_and_comments(rest);

@@ -10,7 +10,7 @@ use crate::{Expr, Field, INTRINSICS, Intrinsic, Scope, Type, Value};
 
 pub(super) type Typed = (Expr, Type);
 
-/// The precedence of comparisons. `&&` and `||` share the lowest one, as in Tempo.
+/// The precedence of comparison operators. `&&` and `||` both have the lowest precedence, as in Tempo.
 pub(super) const COMPARISON: u8 = 4;
 const UNARY: u8 = 7;
 const MAX_REGEXES: usize = 64;
@@ -50,7 +50,7 @@ impl Type {
 }
 
 impl Cursor<'_> {
-    /// Parses operands that are joined by operators of at least this precedence.
+    /// Parses an expression. Stops at the first operator whose precedence is below `least`.
     pub fn expression(&mut self, least: u8) -> Result<Typed> {
         let mut left = self.operand()?;
         while let Some((token, (op, level))) =
@@ -72,7 +72,7 @@ impl Cursor<'_> {
         if self.regexes > MAX_REGEXES {
             return Err("the query has more than 64 regular expressions: combine them".into());
         }
-        // The first call rejects a pattern that is too large.
+        // `unanchored_regex` is called only to reject a pattern that is too large.
         let regex = unanchored_regex(&pattern).and_then(|_| bonghwa_timeseries::anchored_regex(&pattern))?;
         Ok((Expr::Matches(left.into(), regex, op == BinaryOp::Equal), Type::Boolean))
     }
@@ -95,7 +95,7 @@ impl Cursor<'_> {
             return Err(format!("this operator does not work on the types {a:?} and {b:?}: {hint}").to_lowercase());
         }
         if let (Expr::Field(at), Expr::Constant(Value::Text(id)), None) = (&left, &mut right, &self.aggregates) {
-            // Searches show ids without their leading zeros, and people paste them so.
+            // Pad ids with leading zeros. Search results omit these zeros, and users paste ids from there.
             match self.fields[*at] {
                 Field::Intrinsic(Intrinsic::TraceId | Intrinsic::LinkTraceId) => {
                     *id = format!("{id:0>32}").to_lowercase().into()
@@ -134,8 +134,9 @@ impl Cursor<'_> {
         }
     }
 
-    /// Reads the whole condition `nestedSetParent < 0`, if it comes next. Traces Drilldown selects root spans with it in
-    /// most queries, and a root span is known without its trace.
+    /// Consumes the condition `nestedSetParent < 0` if it comes next. Grafana's Traces Drilldown uses it in most
+    /// queries to select root spans. The caller replaces it with a test for an empty parent id, which avoids loading
+    /// the whole trace.
     fn eat_root_test(&mut self) -> bool {
         let (mut ahead, before) = (self.clone(), &self.text[self.last.start..self.last.end]);
         let is_test = matches!(before, "{" | "(" | "&&" | "||")
@@ -147,12 +148,12 @@ impl Cursor<'_> {
         is_test
     }
 
-    /// Parses a field. Returns its name for answers, its position in the query's list, and its type.
+    /// Parses a field. Returns the name that results show for it, its position in `Query::fields`, and its type.
     pub fn field(&mut self) -> Result<(String, usize, Type)> {
         let Some(rest) = self.rest.strip_prefix("parent.") else {
             return self.own_field().map(|(field, kind)| (field.to_string(), self.position_of(field), kind));
         };
-        // An unscoped attribute of the parent keeps the dot, as in `parent.http.route`.
+        // In `parent.http.route`, the dot after `parent` is also the start of the unscoped attribute `.http.route`.
         let with_dot = &self.rest["parent".len()..];
         self.rest = rest;
         let (field, kind) = self.own_field().or_else(|_| {
@@ -163,7 +164,7 @@ impl Cursor<'_> {
         Ok((name, self.position_of(Field::Parent(own)), kind))
     }
 
-    /// Parses a field of the span itself.
+    /// Parses a field that has no `parent.` prefix.
     pub fn own_field(&mut self) -> Result<(Field, Type)> {
         let mut scopes = [Scope::Unscoped].into_iter().chain(Scope::NAMED);
         let Some((scope, mut rest)) =

@@ -52,7 +52,8 @@ impl Cursor<'_> {
         Ok((pipeline, metrics))
     }
 
-    /// Parses a query, and operators of at least this precedence that join its series with numbers.
+    /// Parses a query with optional arithmetic or comparisons between its series and numbers, as in
+    /// `({} | rate()) * 60`. Stops at the first operator whose precedence is below `least`.
     fn calculation(&mut self, least: u8) -> Result<Parsed> {
         let mut ahead = self.clone();
         let leading = ahead.number().ok().zip(ahead.take(operator)).filter(|_| ahead.rest.starts_with(['(', '{']));
@@ -79,7 +80,7 @@ impl Cursor<'_> {
         Ok(())
     }
 
-    /// Parses an operator of at least this precedence, and calculates the number on its right.
+    /// Parses an operator whose precedence is at least `least`, and evaluates the constant expression on its right.
     fn operation(&mut self, least: u8) -> Result<Option<(BinaryOp, f64)>> {
         let found = self.take(|token| operator(token).filter(|(_, level)| *level >= least && !token.ends_with('~')));
         let Some((op, level)) = found else { return Ok(None) };
@@ -90,7 +91,7 @@ impl Cursor<'_> {
         Ok(Some((op, scalar)))
     }
 
-    /// Parses a number. A duration becomes seconds, which is the unit of series.
+    /// Parses a number. A duration is converted to seconds, because series hold durations in seconds.
     fn number(&mut self) -> Result<f64> {
         let sign = if self.eat("-") { -1.0 } else { 1.0 };
         let number = self.take(|token| match literal(token)?.0 {
@@ -143,8 +144,8 @@ impl Cursor<'_> {
         Ok(Function::Compare { filter, top: top as usize, time })
     }
 
-    /// Parses `with(...)`, and returns the number of exemplars that it asks for. Other hints change nothing, because
-    /// answers are always exact and sorted.
+    /// Parses the hints in `with(...)`, and returns the requested number of exemplars. All other hints are ignored,
+    /// because results are always exact and sorted.
     pub fn hints(&mut self) -> Result<Option<usize>> {
         let hint = |c: &mut Self| {
             let name = c.take(|token| token.starts_with(char::is_alphabetic).then_some(token == "exemplars"));

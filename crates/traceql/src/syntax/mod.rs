@@ -27,7 +27,7 @@ pub struct Query {
 }
 
 impl Query {
-    /// Parses a query of either kind.
+    /// Parses a search query or a metrics query.
     pub fn parse(text: &str) -> Result<Self> {
         let mut cursor = Cursor::new(text)?;
         let ((pipeline, metrics), exemplars) = (cursor.query()?, cursor.hints()?);

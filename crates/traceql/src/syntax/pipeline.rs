@@ -25,7 +25,7 @@ fn structural(token: &str) -> Option<Operator> {
 }
 
 impl Cursor<'_> {
-    /// Parses stages up to a metrics function or the end.
+    /// Parses pipeline stages until it reaches a metrics function or the end of the pipeline.
     pub fn pipeline(&mut self) -> Result<Stage> {
         let mut stages = vec![self.stage()?];
         while !self.is_at_function() && self.eat("|") {
@@ -57,7 +57,8 @@ impl Cursor<'_> {
         }
     }
 
-    /// Counts a value that every spanset will hold. A trace can have as many spansets as spans, so these are limited.
+    /// Counts one more `by()` stage or aggregate, and fails if there are too many. The limit bounds memory, because
+    /// each of them adds a value to every spanset, and a trace can have one spanset per span.
     fn add_set_attribute(&mut self) -> Result<()> {
         self.set_attributes += 1;
         self.require(self.set_attributes <= 10, "the query has more than 10 by() stages and aggregates: use fewer")
@@ -91,7 +92,7 @@ impl Cursor<'_> {
         Ok(filter)
     }
 
-    /// Parses an expression that must read a field.
+    /// Parses an expression, and fails if it reads no span field.
     fn of_spans(&mut self) -> Result<Typed> {
         let typed = self.expression(0)?;
         self.require(typed.0.reads(&|_| true), "this expression is the same for all spans: name a field")

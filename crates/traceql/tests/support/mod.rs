@@ -1,4 +1,4 @@
-//! The check that the fuzz target and the test of cut queries share.
+//! A check that is shared by the fuzz target and by the test of damaged queries in `cuts.rs`.
 
 use bonghwa_traceql::{Query, Span, Trace, Value};
 
