@@ -135,7 +135,7 @@ impl Bench {
         measured.both_cores = Some(set.items() as f64 / both.wall);
         match dialect {
             Dialect::Otlp(signal) => measured.budget = Some(budgets::ingest(signal)),
-            // Remote write has no budget. The table compares it with OTLP, which has one.
+            // Only OTLP has a performance goal. The table shows remote write for comparison.
             Dialect::RemoteWrite => measured.version.push_str(", remote write"),
         }
         self.measured.push(measured);

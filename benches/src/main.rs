@@ -121,7 +121,7 @@ fn main() -> Result<()> {
     // The runtime has one thread, so that the sender stays on the core that it is pinned to.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
-        // On a signal, the benchmark's future is dropped, which kills the servers that it started.
+        // On SIGINT or SIGTERM, the benchmark's future is dropped, which kills the servers that it started.
         tokio::select! {
             done = run(&cli.command) => done,
             signal = ended() => signal.and_then(|()| bail!("interrupted")),

@@ -191,7 +191,7 @@ pub fn read_xor(data: &[u8]) -> Result<Vec<(i64, u64)>> {
                 }
                 let size = [0u32, 14, 17, 20, 64][ones];
                 let raw = if size == 0 { 0 } else { bits.take(size)? };
-                // Unlike in two's complement, the value with only its top bit set is positive.
+                // Prometheus stores time differences in two's complement, except that `100...0` counts as positive.
                 let negative = size > 0 && size < 64 && raw > 1 << (size - 1);
                 distance += if negative { raw as i64 - (1 << size) } else { raw as i64 };
             }

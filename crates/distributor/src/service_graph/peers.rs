@@ -1,5 +1,5 @@
-//! Assigns each trace to a distributor, and forwards its spans there for pairing. Spans that cannot be sent in time are
-//! counted as dropped.
+//! Assigns each trace to a distributor, and forwards its spans there. That distributor pairs client spans with server
+//! spans. Spans that cannot be sent in time are counted as dropped.
 //!
 //! After the ack, rendezvous hashing of the trace id picks an active distributor. So pairing needs no shared state, and
 //! never delays an ack. Some requests stay unpaired while distributors join or leave. A distributor that stops loses
