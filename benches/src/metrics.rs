@@ -25,24 +25,29 @@ struct Measured {
     samples: u64,
     /// CPU seconds until all data was acked and flushed.
     cpu: f64,
+    /// The same, plus the CPU seconds of the final compaction.
+    cpu_with_merging: f64,
     wall: f64,
-    /// Peak resident memory minus the memory of the idle server, in bytes.
-    memory: u64,
+    /// Peak resident memory until all data was flushed, in bytes.
+    peak: u64,
+    /// Resident memory of the idle server, in bytes.
+    idle: u64,
     /// Stored bytes after compaction.
     stored: u64,
 }
 
 impl Measured {
-    fn row(&self) -> [String; 7] {
+    fn row(&self) -> [String; 8] {
         let (samples, series) = (self.samples as f64, self.series as f64);
         [
             rate(series),
             self.system.clone(),
             rate(samples / self.cpu),
+            rate(samples / self.cpu_with_merging),
             rate(samples / self.wall),
             format!("{:.2}", self.stored as f64 / samples),
-            format!("{:.0}", mb(self.memory)),
-            format!("{:.0}", self.memory as f64 / series),
+            format!("{:.0}", mb(self.peak)),
+            format!("{:.0}", self.peak.saturating_sub(self.idle) as f64 / series),
         ]
     }
 }
@@ -74,13 +79,13 @@ async fn ours(set: &Set, series: usize) -> Result<Measured> {
     let began = std::time::Instant::now();
     server.send_remote_write(set).await?;
     server.flush().await?;
-    let (after, wall) = (server.usage()?, began.elapsed().as_secs_f64());
-    server.check(set).await?;
+    let (flushed, wall) = (server.usage()?, began.elapsed().as_secs_f64());
     server.compact().await?;
-    let stored = server.live_bytes().await?;
+    let (stored, merged) = (server.live_bytes().await?, server.usage()?);
+    server.check(set).await?;
     server.stop().await?;
     let system = format!("{} {}", bonghwa::NAME, bonghwa::version()?);
-    Ok(Measured::new(system, set, series, (before, after), wall, idle, stored))
+    Ok(Measured::new(system, set, series, [before, flushed, merged], wall, idle, stored))
 }
 
 async fn peer(kind: Kind, set: &Set, series: usize) -> Result<Measured> {
@@ -89,12 +94,12 @@ async fn peer(kind: Kind, set: &Set, series: usize) -> Result<Measured> {
     let began = std::time::Instant::now();
     server.send(set).await?;
     server.flush().await?;
-    let (after, wall) = (server.usage()?, began.elapsed().as_secs_f64());
+    let (flushed, wall) = (server.usage()?, began.elapsed().as_secs_f64());
+    let (stored, merged) = (server.compacted_bytes().await?, server.usage()?);
     server.check(std::slice::from_ref(set)).await?;
-    let stored = server.compacted_bytes().await?;
     server.stop().await?;
     let system = format!("{} {}", kind.name(), kind.version()?);
-    Ok(Measured::new(system, set, series, (before, after), wall, idle, stored))
+    Ok(Measured::new(system, set, series, [before, flushed, merged], wall, idle, stored))
 }
 
 impl Measured {
@@ -102,7 +107,7 @@ impl Measured {
         system: String,
         set: &Set,
         series: usize,
-        (before, after): (Usage, Usage),
+        [before, flushed, merged]: [Usage; 3],
         wall: f64,
         idle: u64,
         stored: u64,
@@ -111,9 +116,11 @@ impl Measured {
             system,
             series,
             samples: set.items(),
-            cpu: (after.cpu - before.cpu).as_secs_f64(),
+            cpu: (flushed.cpu - before.cpu).as_secs_f64(),
+            cpu_with_merging: (merged.cpu - before.cpu).as_secs_f64(),
             wall,
-            memory: after.peak.saturating_sub(idle),
+            peak: flushed.peak,
+            idle,
             stored,
         }
     }
@@ -125,13 +132,15 @@ fn print(measured: &[Measured], missing: &[String]) {
         ("series", Right),
         ("system", Left),
         ("samples/CPU-s", Right),
+        ("with merging", Right),
         ("samples/s", Right),
         ("bytes/sample", Right),
-        ("memory MB", Right),
+        ("peak MB", Right),
         ("bytes/series", Right),
     ]);
     measured.iter().for_each(|one| table.row(one.row()));
     println!("\nRemote write, each pod replaced once: one run, what is in memory written out at the end");
-    println!("Memory: the peak less an idle server's. Bytes: compacted or merged, with indexes\n\n{}", table.render());
+    println!("Bytes per sample: compacted, with indexes. Bytes per series: peak memory minus idle memory\n");
+    println!("{}", table.render());
     missing.iter().for_each(|missing| println!("not measured: {missing}"));
 }
