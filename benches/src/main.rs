@@ -76,6 +76,9 @@ pub struct Options {
     /// Do not flush, so that queries read the data from memory
     #[arg(long)]
     tail: bool,
+    /// In `metrics`, skip the sizes with more active series than this
+    #[arg(long, default_value_t = 1_000_000)]
+    max_series: usize,
     /// Measure only Bonghwa
     #[arg(long)]
     no_peers: bool,

@@ -57,8 +57,8 @@ pub async fn run(options: &Options) -> Result<()> {
     process::pin_sender()?;
     println!("{}; server on core 0, sender on core 1; Bonghwa's settings: {}", report::machine(), report::settings());
     let (mut measured, mut missing) = (Vec::new(), Vec::new());
-    let scales = if options.quick { &SCALES[..1] } else { &SCALES };
-    for (series, steps) in scales {
+    let most = if options.quick { SCALES[0].0 } else { options.max_series };
+    for (series, steps) in SCALES.iter().filter(|(series, _)| *series <= most) {
         let set = sets::churning(*series, if options.quick { steps / 10 } else { *steps });
         measured.push(ours(&set, *series).await?);
         for kind in Kind::ALL.into_iter().filter(|_| !options.no_peers) {
