@@ -1,5 +1,5 @@
 //! `bench metrics` measures the cost of many series with churn. Each server runs on one core and gets the same remote
-//! write requests. The measurement ends when all data is acked and flushed.
+//! write requests. CPU time is measured after the flush, and again after the final compaction.
 
 use anyhow::Result;
 use bonghwa_benches::sets::{self, Set};
