@@ -48,10 +48,10 @@ pub struct Matcher {
 
 /// A regular expression that must match a whole label value.
 #[derive(Debug)]
-pub(crate) struct Pattern {
-    pub regex: Regex,
-    /// A faster form, if the pattern has only literals and wildcards.
-    plain: Option<Plain>,
+pub(crate) enum Pattern {
+    /// The pattern has only literals and wildcards, so it needs no automaton.
+    Plain(Plain),
+    Regex(Regex),
 }
 
 impl Matcher {
@@ -87,7 +87,7 @@ impl Matcher {
         let whole = |text| vec![ValuePart { text, starts: true, ends: true }];
         match self.op {
             MatchOp::Equal => Some(vec![whole(self.value.as_str())]),
-            MatchOp::Regex => match self.pattern.as_ref()?.plain.as_ref()? {
+            MatchOp::Regex => match self.plain()? {
                 Plain::OneOf(values) => Some(values.iter().map(|value| whole(value.as_str())).collect()),
                 Plain::Around { prefix, suffix, .. } => Some(vec![vec![
                     ValuePart { text: prefix, starts: true, ends: false },
@@ -101,7 +101,11 @@ impl Matcher {
 
     /// Returns whether matching is slower than looking up a cached result.
     pub fn is_costly(&self) -> bool {
-        self.pattern.as_ref().is_some_and(|pattern| pattern.plain.is_none())
+        self.pattern.is_some() && self.plain().is_none()
+    }
+
+    fn plain(&self) -> Option<&Plain> {
+        if let Pattern::Plain(plain) = self.pattern.as_deref()? { Some(plain) } else { None }
     }
 }
 
@@ -119,22 +123,44 @@ pub struct ValuePart<'a> {
 impl Pattern {
     /// Returns whether the pattern matches the whole value.
     pub fn matches(&self, value: &str) -> bool {
-        match &self.plain {
-            Some(plain) => plain.matches(value),
-            None => self.regex.is_match(value),
+        match self {
+            Pattern::Plain(plain) => plain.matches(value),
+            Pattern::Regex(regex) => regex.is_match(value),
         }
+    }
+
+    fn compile(translated: &str) -> Result<Compiled<Self>, String> {
+        Ok(match Plain::of(translated) {
+            // Each value of an alternation is a string of its own.
+            Some(plain) => Compiled { is_small: translated.len() <= SMALL_BYTES / 16, made: Pattern::Plain(plain) },
+            None => {
+                let Compiled { made, is_small } = compile_regex(translated)?;
+                Compiled { made: Pattern::Regex(made), is_small }
+            }
+        })
     }
 }
 
 /// Compiles a regular expression that must match a whole value. As in Prometheus 3, `.` matches a newline.
 pub(crate) fn anchored(pattern: &str) -> Result<Arc<Pattern>, String> {
-    static PATTERNS: LazyLock<Patterns> = LazyLock::new(Patterns::default);
-    PATTERNS.get(pattern)
+    static PATTERNS: LazyLock<Patterns<Pattern>> = LazyLock::new(Patterns::new);
+    PATTERNS.get(pattern, Pattern::compile)
 }
 
 /// Compiles an anchored Prometheus regex for other uses, such as relabelling.
 pub fn anchored_regex(pattern: &str) -> Result<Regex, String> {
-    anchored(pattern).map(|pattern| pattern.regex.clone())
+    static PATTERNS: LazyLock<Patterns<Regex>> = LazyLock::new(Patterns::new);
+    PATTERNS.get(pattern, compile_regex).map(Arc::unwrap_or_clone)
+}
+
+fn compile_regex(translated: &str) -> Result<Compiled<Regex>, String> {
+    // Validate the pattern before anchoring it, because the added parentheses would make `a)(b` valid.
+    Regex::new(translated).map_err(|error| error.to_string())?;
+    let whole = format!("^(?s:{translated})$");
+    Ok(match RegexBuilder::new(&whole).size_limit(SMALL_BYTES).dfa_size_limit(SMALL_BYTES).build() {
+        Ok(made) => Compiled { made, is_small: true },
+        Err(_) => Compiled { made: Regex::new(&whole).map_err(|error| error.to_string())?, is_small: false },
+    })
 }
 
 /// Compiles an RE2 pattern that may match anywhere in a text. Its program may take up to 2 MiB.
@@ -149,19 +175,30 @@ pub fn unanchored_regex(pattern: &str) -> Result<Regex, String> {
     })
 }
 
-/// A cache of compiled patterns. Dashboards repeat their patterns, and compiling one takes longer than a small query.
-#[derive(Default)]
-struct Patterns(Mutex<HashMap<String, Arc<Pattern>>>);
+/// The size limit in bytes of a cached, compiled pattern, and of the state that it builds while matching.
+const SMALL_BYTES: usize = 128 * 1024;
 
-impl Patterns {
+struct Compiled<T> {
+    made: T,
+    /// Whether the compiled pattern is small enough to be cached.
+    is_small: bool,
+}
+
+/// A cache of compiled patterns. Dashboards repeat their patterns, and compiling one takes longer than a small query.
+struct Patterns<T>(Mutex<HashMap<String, Arc<T>>>);
+
+impl<T> Patterns<T> {
     /// The maximum number of cached patterns.
     const MOST: usize = 64;
-    /// The size limit in bytes of a cached, compiled regex, and of the state that it builds while matching.
-    const BYTES: usize = 128 * 1024;
     /// The maximum pattern length in bytes. Parsing takes about 200 times as much memory.
     const LONGEST: usize = 512 * 1024;
 
-    fn get(&self, pattern: &str) -> Result<Arc<Pattern>, String> {
+    fn new() -> Self {
+        Patterns(Mutex::default())
+    }
+
+    /// Returns a cached pattern, or translates it from RE2's syntax and compiles it.
+    fn get(&self, pattern: &str, compile: fn(&str) -> Result<Compiled<T>, String>) -> Result<Arc<T>, String> {
         let kept = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = kept().get(pattern) {
             return Ok(known.clone());
@@ -174,14 +211,11 @@ impl Patterns {
         if re2::repeats_twice(&translated) {
             return Err(format!("invalid nested repetition operator in {pattern:?}"));
         }
-        // Validate the pattern before anchoring it, because the added parentheses would make `a)(b` valid.
-        Regex::new(&translated).map_err(|error| error.to_string())?;
-        let whole = format!("^(?s:{translated})$");
-        let small = RegexBuilder::new(&whole).size_limit(Self::BYTES).dfa_size_limit(Self::BYTES).build();
-        let made = |regex| Arc::new(Pattern { regex, plain: Plain::of(&translated) });
-        let Ok(made) = small.map(made) else {
-            return Regex::new(&whole).map(made).map_err(|error| error.to_string());
-        };
+        let Compiled { made, is_small } = compile(&translated)?;
+        let made = Arc::new(made);
+        if !is_small {
+            return Ok(made);
+        }
         let mut kept = kept();
         if kept.len() >= Self::MOST {
             kept.clear();
@@ -212,13 +246,15 @@ mod tests {
 
     #[test]
     fn patterns_are_compiled_once() -> Result<(), String> {
-        let patterns = Patterns::default();
-        let same = |pattern: &str| Ok::<_, String>(Arc::ptr_eq(&patterns.get(pattern)?, &patterns.get(pattern)?));
+        let patterns = Patterns::new();
+        let get = |pattern: &str| patterns.get(pattern, Pattern::compile);
+        let same = |pattern: &str| Ok::<_, String>(Arc::ptr_eq(&get(pattern)?, &get(pattern)?));
         assert!(same("once.*")?);
         // Large patterns are not cached, and the number of small ones is limited.
         assert!(!same(r"([0-9a-z]{1,63}\.){1,50}")?);
-        (0..1000).try_for_each(|n| patterns.get(&format!("many{n}|x")).map(drop))?;
-        assert!(patterns.0.lock().is_ok_and(|kept| kept.len() <= Patterns::MOST));
+        assert!(!same(&"long|".repeat(2_000))?);
+        (0..1000).try_for_each(|n| get(&format!("many{n}|x")).map(drop))?;
+        assert!(patterns.0.lock().is_ok_and(|kept| kept.len() <= Patterns::<Pattern>::MOST));
         assert!(same("once.*")?);
         Ok(())
     }

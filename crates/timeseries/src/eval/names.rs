@@ -7,7 +7,7 @@ use super::rows::{Row, is_absent, merge_same};
 use crate::Function;
 use crate::error::Error;
 use crate::labels::{Labels, METRIC_NAME, is_label_name, is_metadata};
-use crate::matcher::{MatchOp, Matcher, anchored};
+use crate::matcher::{MatchOp, Matcher, anchored_regex};
 
 /// The maximum length of a generated label, in bytes. Each nested function call could double the length.
 const LONGEST: usize = 1 << 20;
@@ -17,14 +17,14 @@ const BYTES_PER_POINT: usize = 4;
 /// Evaluates `label_replace(rows, to, replacement, from, pattern)`.
 pub(crate) fn label_replace(mut rows: Vec<Row>, texts: &[String], usage: &Usage) -> Result<Vec<Row>, Error> {
     let [to, replacement, from, pattern] = texts else { return Ok(rows) };
-    let compiled = anchored(pattern)
+    let compiled = anchored_regex(pattern)
         .map_err(|_| Error::execution(format!("invalid regular expression in label_replace(): {pattern}")))?;
     if !is_label_name(to) {
         return Err(Error::execution(format!("invalid destination label name in label_replace(): {to}")));
     }
     for row in &mut rows {
         let value = row.labels.get(from).to_owned();
-        let Some(found) = compiled.regex.captures(&value) else { continue };
+        let Some(found) = compiled.captures(&value) else { continue };
         let mut new = String::new();
         if !expand(replacement, &found, &mut new) {
             return Err(too_long("label_replace", to));
