@@ -73,18 +73,19 @@ impl Windows {
     /// Returns the index ranges of sorted times that are inside windows.
     pub fn runs<'a>(&self, times: &'a [i64]) -> impl Iterator<Item = Range<usize>> + use<'a> {
         let windows = *self;
-        let mut at = 0;
+        let (mut at, mut end) = (0, None::<i64>);
         std::iter::from_fn(move || {
             loop {
                 let first = *times.get(at)?;
-                let end = first + windows.until_end(first);
-                let before = |most: i64| times[at..].iter().take_while(|time| **time <= most).count();
-                if windows.holds(first) {
-                    let run = at..at + before(end);
-                    at = run.end;
-                    return Some(run);
+                // The next time is usually in the next step, whose end needs no division.
+                let next = end.map(|end| end + windows.step_ms).filter(|next| first <= *next);
+                let end = *end.insert(next.unwrap_or_else(|| first + windows.until_end(first)));
+                let before = |at: usize, most: i64| at + times[at..].iter().take_while(|time| **time <= most).count();
+                let start = before(at, end - windows.width_ms);
+                at = before(start, end);
+                if start < at {
+                    return Some(start..at);
                 }
-                at += before(end - windows.width_ms);
             }
         })
     }

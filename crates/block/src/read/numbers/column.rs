@@ -105,13 +105,12 @@ impl<T: Value> Column<T> {
     fn decode(&mut self, place: &Place, bytes: &[u8]) -> Option<Items<T>> {
         let page = Page::read(bytes, self.shape.compression)?;
         let (count, mut body) = (page.count, &page.bytes[..]);
-        let mut starts = if self.shape.list { starts(levels(&mut body)?, count)? } else { (0..count as u32).collect() };
-        if starts.len() != place.rows.len() || starts.first() != Some(&0) {
-            return None;
-        }
-        starts.push(count as u32);
         let wanted = place.wanted.start - place.rows.start..place.wanted.end - place.rows.start;
-        let starts = starts.get(wanted.start..=wanted.end)?;
+        let starts = match self.shape.list {
+            true => starts(levels(&mut body)?, count, &wanted, place.rows.len())?,
+            false if count == place.rows.len() => (wanted.start as u32..=wanted.end as u32).collect(),
+            false => return None,
+        };
         let (first, end) = (*starts.first()? as usize, *starts.last()? as usize);
         let ends = starts.iter().skip(1).map(|start| start - first as u32);
         let mut items = Items { first_row: place.wanted.start, ..Default::default() };
@@ -186,35 +185,44 @@ fn levels<'a>(body: &mut &'a [u8]) -> Option<&'a [u8]> {
     body.split_off(..usize::try_from(length).ok()?)
 }
 
-/// Returns the indexes of the items that start a row. Their Parquet repetition level is 0.
-fn starts(levels: &[u8], count: usize) -> Option<Vec<u32>> {
-    let mut starts = Vec::new();
-    let mut at = 0;
+/// Returns the index of the first item of each wanted row, followed by the end of the last one. An item starts a row if
+/// its Parquet repetition level is 0. The page has `count` items in `rows` rows.
+fn starts(levels: &[u8], count: usize, wanted: &Range<usize>, rows: usize) -> Option<Vec<u32>> {
+    let mut starts = Vec::with_capacity(wanted.len() + 1);
+    // `row` is the number of rows that start before the item `at`.
+    let (mut at, mut row) = (0, 0);
     for run in values::runs(levels, 1) {
         match run {
             Run::Repeated(level, length) => {
-                let end = (at + length).min(count);
+                let length = length.min(count - at);
                 if level == 0 {
-                    starts.extend((at..end).map(|at| at as u32));
+                    let rows = row.max(wanted.start)..(row + length).min(wanted.end + 1);
+                    starts.extend(rows.map(|own| (at + own - row) as u32));
+                    row += length;
                 }
-                at = end;
+                at += length;
             }
             Run::Packed(bytes, _) => {
                 for byte in bytes {
-                    let mut zeros = !byte;
+                    let length = (count - at).min(8);
+                    let mut zeros = !u32::from(*byte) & ((1 << length) - 1);
                     while zeros != 0 {
-                        let start = at + zeros.trailing_zeros() as usize;
-                        if start < count {
-                            starts.push(start as u32);
+                        if (wanted.start..=wanted.end).contains(&row) {
+                            starts.push(at as u32 + zeros.trailing_zeros());
                         }
+                        row += 1;
                         zeros &= zeros - 1;
                     }
-                    at += 8;
+                    at += length;
                 }
             }
         }
-        if at >= count {
+        if row > wanted.end {
             return Some(starts);
+        }
+        if at == count {
+            starts.push(count as u32);
+            return (row == rows).then_some(starts);
         }
     }
     None

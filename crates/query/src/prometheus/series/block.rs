@@ -70,9 +70,16 @@ impl Block<'_> {
             for (granule, names) in granules.iter().zip(&mut names).filter(|(_, names)| names.is_none()) {
                 *names = read.next().inspect(|read| cache.keep_names(path, granule, read.clone()));
             }
-            let may_be = |names: &Names| names.iter().any(|name| wanted.iter().any(|w| may_be_called(name, w)));
-            let named = granules.iter().zip(&names).filter(|(_, names)| names.as_ref().is_some_and(may_be));
-            left.extend(named.map(|(granule, _)| granule.clone()));
+            // Rows are sorted by name, so a granule usually begins with the name that the one before it ends with.
+            let mut last: Option<(&str, bool)> = None;
+            for (granule, names) in granules.iter().zip(&names) {
+                let may_be = names.iter().flat_map(|names| names.iter()).any(|name| {
+                    let known = last.filter(|(last, _)| *last == &**name).map(|(_, may_be)| may_be);
+                    let may_be = known.unwrap_or_else(|| wanted.iter().any(|wanted| may_be_called(name, wanted)));
+                    last.insert((name, may_be)).1
+                });
+                left.extend(may_be.then(|| granule.clone()));
+            }
         }
         Ok(left)
     }
@@ -84,7 +91,7 @@ impl Block<'_> {
         granules: &[RowRange],
         cache: OfTenant<'_>,
     ) -> Result<Vec<RowRange>, QueryError> {
-        let kept = cache.has_rows(path, granules);
+        let kept = if granules.len() > FEW_GRANULES { cache.has_rows(path, granules) } else { Vec::new() };
         if kept.iter().filter(|kept| !**kept).count() <= FEW_GRANULES {
             return Ok(granules.to_vec());
         }
@@ -173,9 +180,8 @@ impl Block<'_> {
         let mut picked: Picked<&Identity> = Picked::new(GAP);
         let (mut numbers, mut distributions) = (false, false);
         for (granule, known) in granules.iter().zip(rows) {
-            let may = gather.may_want(known);
-            let may = granule.rows.clone().zip(&known.rows).zip(may).filter(|(_, may)| *may);
-            for ((row, identity), _) in may {
+            for at in gather.may_want(known) {
+                let (row, identity) = (granule.rows.start + at, &known.rows[at]);
                 let Some(identity) = identity.as_ref().filter(|identity| gather.wants(identity)) else { continue };
                 if self.wanted.wants_samples() || identity.has_bounds() {
                     numbers |= identity.is_number();

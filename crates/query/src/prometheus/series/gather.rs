@@ -178,11 +178,11 @@ impl<'a> Gather<'a> {
         self.cache
     }
 
-    /// Marks the rows that may be selected. There are no false negatives.
-    pub fn may_want(&mut self, granule: &Granule) -> Vec<bool> {
+    /// Returns the indexes of the rows that may be selected. There are no false negatives.
+    pub fn may_want(&mut self, granule: &Granule) -> Vec<usize> {
         match self.info {
             // A row's `target_info` may be selected even if the row is not.
-            true => vec![true; granule.rows.len()],
+            true => (0..granule.rows.len()).collect(),
             false => granule.may_select(&mut self.conditions),
         }
     }

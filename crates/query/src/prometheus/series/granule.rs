@@ -18,6 +18,10 @@ const SUFFIXES: [&str; 3] = ["_bucket", "_count", "_sum"];
 /// The rows of a granule, in their order.
 pub(super) struct Granule {
     pub rows: Vec<Known>,
+    /// For each row, whether it is a series that PromQL can select.
+    is_series: Vec<bool>,
+    /// Whether some row is a distribution, whose series have longer names than the row.
+    has_distributions: bool,
     labels: Vec<Label>,
     /// Whether some labels are not indexed.
     more: bool,
@@ -40,7 +44,9 @@ struct Label {
 impl Granule {
     pub fn new(rows: Vec<Known>) -> Self {
         let (labels, more) = labels(&rows);
-        Granule { rows, labels, more }
+        let is_series = rows.iter().map(Option::is_some).collect();
+        let has_distributions = rows.iter().flatten().any(|identity| !identity.is_number());
+        Granule { rows, is_series, has_distributions, labels, more }
     }
 
     /// Returns the memory size in bytes, without the shared `Identity` values.
@@ -51,20 +57,20 @@ impl Granule {
                 + mem::size_of_val(&label.ends[..])
                 + mem::size_of_val(&label.values[..])
         };
-        mem::size_of_val(&self.rows[..]) + self.labels.iter().map(of_label).sum::<usize>()
+        mem::size_of_val(&self.rows[..]) + self.is_series.len() + self.labels.iter().map(of_label).sum::<usize>()
     }
 
-    /// Marks the rows that may be selected. There are no false negatives.
-    pub fn may_select(&self, conditions: &mut Conditions<'_>) -> Vec<bool> {
-        let mut rows: Vec<bool> = self.rows.iter().map(Option::is_some).collect();
+    /// Returns the indexes of the rows that may be selected. There are no false negatives.
+    pub fn may_select(&self, conditions: &mut Conditions<'_>) -> Vec<usize> {
+        let mut rows = self.is_series.clone();
         for at in 0..conditions.len() {
             let name = conditions.label(at);
             // These labels belong to the series derived from a row, not to the row itself.
             if matches!(name, "le" | "quantile") {
                 continue;
             }
-            let named = name == METRIC_NAME;
-            let mut holds = |value: &str| match named {
+            let has_suffixes = name == METRIC_NAME && self.has_distributions;
+            let mut holds = |value: &str| match has_suffixes {
                 true => {
                     conditions.holds(at, value)
                         || SUFFIXES.iter().any(|suffix| conditions.holds(at, &format!("{value}{suffix}")))
@@ -73,12 +79,22 @@ impl Granule {
             };
             match self.labels.iter().find(|label| label.name == name) {
                 Some(label) => label.select(&mut holds, &mut rows),
-                None if !self.more && !holds("") => return vec![false; rows.len()],
+                None if !self.more && !holds("") => return Vec::new(),
                 None => {}
             }
         }
-        rows
+        marked(&rows)
     }
+}
+
+/// Returns the indexes of the marked rows. Usually few are marked, so runs of unmarked rows are skipped at once.
+fn marked(rows: &[bool]) -> Vec<usize> {
+    const RUN: usize = 32;
+    let mut marked = Vec::new();
+    for (at, run) in rows.chunks(RUN).enumerate().filter(|(_, run)| run.iter().fold(false, |any, row| any | row)) {
+        marked.extend((at * RUN..).zip(run).filter(|(_, row)| **row).map(|(at, _)| at));
+    }
+    marked
 }
 
 /// Indexes the labels of rows. Also returns whether some labels were left out.
@@ -204,7 +220,7 @@ mod tests {
             let matcher = |(name, op, value): &(&str, MatchOp, &str)| Matcher::new(*name, *op, *value).unwrap();
             let matchers: Vec<Matcher> = matchers.iter().map(matcher).collect();
             let rows = granule.may_select(&mut Conditions::new(&matchers));
-            let found: String = (0..rows.len()).filter(|row| rows[*row]).map(|row| row.to_string()).collect();
+            let found: String = rows.iter().map(usize::to_string).collect();
             assert_eq!(found, expected, "{matchers:?}");
         }
     }
@@ -216,7 +232,7 @@ mod tests {
         for (label, expected) in [("l05", 1), ("l99", 100)] {
             let matchers = [Matcher::equal(label, "v")];
             let rows = granule.may_select(&mut Conditions::new(&matchers));
-            assert_eq!(rows.iter().filter(|row| **row).count(), expected, "{label}");
+            assert_eq!(rows.len(), expected, "{label}");
         }
         assert!(granule.bytes() < 100 * (8 + 4 * MOST_LABELS) + 1000);
     }
