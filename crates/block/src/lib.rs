@@ -39,7 +39,7 @@ pub use memory::{matching_rows, to_record_batch};
 pub use merge::{BlockOrigin, Chunk, Merge, MergeOptions, MergeWriter, Survey, Window, WindowRows};
 pub use read::{
     BlockReader, CacheOptions, Comparison, FooterCache, NumberRow, Numbers, Op, Predicate, PruneStats, PrunedRows,
-    RangeCache, RowRange, Scalar, ScanPlan, ScanRequest, Verified, possible_traces, read_footer, to_millis, verify,
+    RangeCache, RowRange, Scalar, ScanPlan, ScanRequest, Verified, read_footer, to_millis, verify,
 };
 pub use removal::{Removal, Removals, RowQuery};
 pub use series_index::{SeriesIndex, SeriesRequest};

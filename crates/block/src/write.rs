@@ -247,7 +247,8 @@ impl BlockWriter {
         self.file.embed(&directory).map_err(BlockError::write)?;
         let metadata = [(VERSION_KEY.to_owned(), VERSION.to_string()), (DIRECTORY_KEY.to_owned(), pointer.to_text())];
         let mut file = self.file.finish(metadata).map_err(BlockError::write)?;
-        crate::checksums::add(&mut file).ok_or_else(|| BlockError::write("the file has no footer"))?;
+        let checksums = crate::checksums::add(&mut file).ok_or_else(|| BlockError::write("the file has no footer"))?;
+        block.directory = Some(pointer.location(checksums));
         let bytes = Bytes::from(file);
         Ok(EncodedBlock { block: v1::Block { bytes: bytes.len() as u64, origin: None, ..block }, bytes })
     }

@@ -2,7 +2,7 @@
 //! trace id or any text.
 //!
 //! This data is stored between the last row group and Parquet's page index, where other readers ignore it. The filters
-//! come first, then a [`Directory`], which the file's key-value metadata points to.
+//! come first, then a [`Directory`], which the file's key-value metadata and the catalog point to.
 
 mod build;
 mod filter;
@@ -92,6 +92,19 @@ pub(crate) struct Directory {
     pub grams: Option<grams::GramIndex>,
 }
 
+impl Directory {
+    /// Returns the number of granules in a row group of logs or spans.
+    pub fn granules(&self, row_group: usize) -> usize {
+        let filter = self.row_groups.get(row_group).and_then(|row_group| row_group.filters.first());
+        filter.map_or(0, |filter| filter.granules as usize)
+    }
+
+    /// Returns the number of granules before a row group of logs or spans.
+    pub fn first_granule(&self, row_group: usize) -> usize {
+        (0..row_group).map(|before| self.granules(before)).sum()
+    }
+}
+
 /// The location and checksum of a block's directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Pointer {
@@ -104,6 +117,11 @@ impl Pointer {
     /// Creates a pointer to directory bytes that will be written at `offset`.
     pub fn to(bytes: &[u8], offset: u64) -> Self {
         Pointer { offset, length: bytes.len() as u64, checksum: xxh3_64(bytes) }
+    }
+
+    /// Returns the pointer as the catalog stores it.
+    pub fn location(self, checksums_offset: u64) -> v1::DirectoryLocation {
+        v1::DirectoryLocation { offset: self.offset, length: self.length, checksum: self.checksum, checksums_offset }
     }
 
     /// Formats the pointer for Parquet's key-value metadata.

@@ -29,6 +29,10 @@ const DISK_BLOCK_BYTES: usize = 16 * 1024 * 1024;
 const DISK_BLOCKS: usize = 8;
 /// The approximate memory overhead of an entry, excluding its key and value.
 const ENTRY_BYTES: usize = 128;
+/// A range of this size or more is cached in the buffer that it was read into. A copy would cost as much as the read.
+const LARGE_BYTES: usize = 32 * 1024;
+/// How much longer than its range such a buffer may be at each end. Reads are widened to whole checksummed chunks.
+const SLACK_BYTES: usize = 4096;
 
 /// The size and location of the range cache.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -50,6 +54,7 @@ impl CacheOptions {
 #[derive(Clone)]
 pub struct RangeCache {
     kept: HybridCache<String, Bytes>,
+    has_disk: bool,
 }
 
 impl RangeCache {
@@ -70,7 +75,7 @@ impl RangeCache {
             // If entries were written only on eviction, a crash would lose those still in memory.
             .with_policy(HybridCachePolicy::WriteOnInsertion)
             .memory((*memory_bytes).max(1))
-            .with_weighter(|key: &String, value: &Bytes| key.len() + value.len() + ENTRY_BYTES)
+            .with_weighter(|key: &String, value: &Bytes| key.len() + buffer_bytes(value.len()) + ENTRY_BYTES)
             .storage();
         let failed = |error: foyer::Error| {
             BlockError::Request(format!("the cache in {} cannot be used: {error}", directory.display()))
@@ -86,7 +91,7 @@ impl RangeCache {
                 .build()
                 .await
         };
-        Ok(Some(RangeCache { kept: kept.map_err(failed)? }))
+        Ok(Some(RangeCache { kept: kept.map_err(failed)?, has_disk: *disk_bytes > 0 }))
     }
 
     /// Flushes pending writes to disk.
@@ -99,7 +104,9 @@ impl RangeCache {
     /// Returns a cached range. A cache error or damaged entry counts as a miss.
     pub(super) async fn get(&self, path: &Path, range: &Range<u64>) -> Option<Bytes> {
         let (key, bytes) = (&key(path, range), range.end.saturating_sub(range.start));
-        let entry = match self.kept.get(key).await {
+        // Asking the hybrid cache starts a task for each miss, even if there is no disk.
+        let entry = if self.has_disk { self.kept.get(key).await } else { Ok(self.kept.memory().get(key)) };
+        let entry = match entry {
             Ok(entry) => entry?,
             Err(error) => {
                 tracing::debug!(key, %error, "the cache of blocks could not be read");
@@ -116,16 +123,30 @@ impl RangeCache {
         Some(value.clone())
     }
 
-    /// Caches bytes that have been verified.
-    pub(super) fn put(&self, path: &Path, range: &Range<u64>, bytes: &Bytes) {
+    /// Caches bytes that have been verified, and returns them.
+    pub(super) fn put(&self, path: &Path, range: &Range<u64>, bytes: Bytes) -> Bytes {
         MISSES.inc();
         MISS_BYTES.inc_by(bytes.len() as u64);
-        if bytes.len() as u64 <= MAX_RANGE_BYTES {
-            // Copy the bytes. Ranges that were read together share a buffer, which a slice would keep alive.
-            self.kept.insert(key(path, range), Bytes::copy_from_slice(bytes));
-            MEMORY_BYTES.set(i64::try_from(self.kept.memory().usage()).unwrap_or(i64::MAX));
+        if bytes.len() as u64 > MAX_RANGE_BYTES {
+            return bytes;
         }
+        let (bytes, has_own_buffer) = match bytes.try_into_mut() {
+            Ok(unshared) => {
+                let fits = unshared.len() >= LARGE_BYTES && unshared.capacity() - unshared.len() < SLACK_BYTES;
+                (unshared.freeze(), fits)
+            }
+            Err(shared) => (shared, false),
+        };
+        // Ranges that were read together share a buffer, which a slice would keep alive.
+        self.kept.insert(key(path, range), if has_own_buffer { bytes.clone() } else { Bytes::copy_from_slice(&bytes) });
+        MEMORY_BYTES.set(i64::try_from(self.kept.memory().usage()).unwrap_or(i64::MAX));
+        bytes
     }
+}
+
+/// Returns the most memory that the bytes of a cached range take.
+fn buffer_bytes(length: usize) -> usize {
+    if length >= LARGE_BYTES { length + 2 * SLACK_BYTES } else { length }
 }
 
 impl fmt::Debug for RangeCache {
@@ -208,6 +229,26 @@ mod tests {
             }
         }
         assert!(cache.kept.memory().usage() <= 1 << 20, "{}", cache.kept.memory().usage());
+    }
+
+    #[tokio::test]
+    async fn a_range_keeps_no_larger_buffer_alive() {
+        let dir = tempfile::tempdir().unwrap();
+        let cache = RangeCache::open(&options(16 << 20, dir.path())).await.unwrap().unwrap();
+        let shared = content();
+        let unshared = |range| content().slice(range);
+        for (name, bytes, is_copied) in [
+            ("all of its buffer", content(), false),
+            ("widened to chunks", unshared(100..SIZE - 100), false),
+            ("small", unshared(SIZE - 100..SIZE), true),
+            ("the start of a buffer", unshared(0..SIZE / 2), true),
+            ("read with other ranges", shared.slice(SIZE / 2..), true),
+        ] {
+            let (path, range, address) = (Path::from(name), 0..bytes.len() as u64, bytes.as_ptr());
+            let returned = cache.put(&path, &range, bytes);
+            let cached = cache.get(&path, &range).await.unwrap();
+            assert_eq!((cached.as_ptr() != address, &cached), (is_copied, &returned), "{name}");
+        }
     }
 
     #[tokio::test]

@@ -1,4 +1,4 @@
-//! Reads a block for LogQL and TraceQL: its gram index, its granule statistics, and single columns of selected rows.
+//! Reads a block for LogQL and TraceQL: its granule statistics, and single columns of selected rows.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -12,68 +12,12 @@ use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::file::metadata::ColumnChunkMetaData;
 use parquet::file::page_index::column_index::ColumnIndexMetaData;
 
-use super::plan::{PlannedRowGroup, RowRange};
+use super::plan::RowRange;
 use super::scan::BlockReader;
-use crate::index::grams::slots_of;
 use crate::logical::Arrays;
 use crate::{BlockError, Column, time_column};
 
-/// The maximum number of grams that one query looks up in a block. Needles beyond this limit are not used for pruning.
-const MAX_GRAMS: usize = 256;
-
-/// Returns the gram hashes to look up for needles of which any one may match, grouped into rounds of reads. A single
-/// long needle takes two rounds, because a few of its grams usually rule out the whole block.
-fn rounds(any: &[String]) -> Vec<Vec<Vec<u32>>> {
-    let texts = Vec::from_iter(any.iter().map(|text| slots_of(text)));
-    match &texts[..] {
-        [slots] if slots.len() >= 8 => {
-            let first = Vec::from_iter(slots.iter().step_by(slots.len() / 4).copied());
-            let rest = slots.iter().copied().filter(|slot| !first.contains(slot)).collect();
-            vec![vec![first], vec![rest]]
-        }
-        _ => vec![texts],
-    }
-}
-
 impl BlockReader {
-    /// Keeps the granules that may contain at least one needle from every list. Returns the number of dropped row
-    /// groups.
-    pub(super) async fn filter_by_needles(
-        &self,
-        row_groups: &mut Vec<PlannedRowGroup>,
-        needles: &[Vec<String>],
-    ) -> Result<usize, BlockError> {
-        let (footer, before, mut left) = (&self.footer, row_groups.len(), MAX_GRAMS);
-        let Some(index) = footer.directory.grams.as_ref().filter(|_| !needles.is_empty()) else { return Ok(0) };
-        if index.filters.len() != self.first_granule(footer.metadata().num_row_groups())
-            || index.offset.saturating_add(index.size()) > footer.block.bytes
-        {
-            return Err(BlockError::damaged(&self.path, "its gram index does not fit its granules"));
-        }
-        for texts in needles.iter().flat_map(|any| rounds(any)) {
-            let ranges = Vec::from_iter(texts.iter().flatten().map(|slot| index.line_of(*slot)));
-            if row_groups.is_empty() || ranges.len() > left || texts.iter().any(Vec::is_empty) {
-                continue;
-            }
-            left -= ranges.len();
-            let mut lines = self.read_ranges(&ranges).await?.into_iter();
-            let mut kept = vec![false; index.filters.len()];
-            for slots in &texts {
-                let mut holds = vec![true; kept.len()];
-                for (slot, line) in slots.iter().zip(lines.by_ref()) {
-                    holds.iter_mut().zip(index.candidates(*slot, &line)).for_each(|(holds, may)| *holds &= may);
-                }
-                kept.iter_mut().zip(holds).for_each(|(kept, holds)| *kept |= holds);
-            }
-            row_groups.retain_mut(|row_group| {
-                let kept = &kept[self.first_granule(row_group.index)..];
-                row_group.granules.iter_mut().zip(kept).for_each(|(granule, kept)| *granule &= kept);
-                row_group.any()
-            });
-        }
-        Ok(before - row_groups.len())
-    }
-
     /// Returns a time range that covers the given rows, from Parquet's page index.
     pub fn time_of(&self, rows: &RowRange) -> Option<RangeInclusive<i64>> {
         let (ColumnIndexMetaData::INT64(bounds), pages) =
@@ -93,7 +37,7 @@ impl BlockReader {
     /// Returns the total size of the log bodies in the granules that hold these rows, if the block records it.
     pub fn body_bytes(&self, RowRange { row_group, rows }: &RowRange) -> Option<u64> {
         let (directory, size) = (&self.footer.directory, self.footer.directory.granule_rows as usize);
-        let filters = directory.grams.as_ref()?.filters.get(self.first_granule(*row_group)..)?;
+        let filters = directory.grams.as_ref()?.filters.get(directory.first_granule(*row_group)..)?;
         Some(filters.get(rows.start / size..rows.end.div_ceil(size))?.iter().map(|f| u64::from(f.body_bytes)).sum())
     }
 
@@ -205,12 +149,6 @@ impl BlockReader {
         let page_of = |row: usize| pages.partition_point(|page| page.first_row_index <= row as i64).checked_sub(1);
         let fits = !matches!(bounds, ColumnIndexMetaData::NONE) && bounds.num_pages() == pages.len() as u64;
         fits.then_some((bounds, page_of(rows.start)?..=page_of(rows.end - 1)?))
-    }
-
-    /// Returns the number of granules before a row group.
-    fn first_granule(&self, row_group: usize) -> usize {
-        let before = self.footer.metadata().row_groups()[..row_group].iter();
-        before.map(|rows| (rows.num_rows() as usize).div_ceil(self.footer.directory.granule_rows as usize)).sum()
     }
 
     fn chunk(&self, row_group: usize, field: usize) -> Option<&ColumnChunkMetaData> {

@@ -12,7 +12,10 @@ use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 use parking_lot::Mutex;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
-use parquet::file::metadata::{ColumnChunkMetaData, PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader};
+use parquet::file::metadata::{
+    ColumnChunkMetaData, PageIndexPolicy, ParquetMetaData, ParquetMetaDataOptions, ParquetMetaDataReader,
+    ParquetStatisticsPolicy,
+};
 use parquet::file::page_index::offset_index::PageLocation;
 
 use super::RangeCache;
@@ -29,8 +32,6 @@ pub(crate) struct Footer {
     pub directory: Directory,
     pub block: v1::Block,
     pub checksums: Option<Arc<Checksums>>,
-    /// Whether Parquet's page index was loaded.
-    pub has_pages: bool,
     /// The index of each field's first Parquet column chunk.
     leaves: Vec<usize>,
     /// The footer's approximate memory use in bytes.
@@ -42,45 +43,50 @@ const MIN_TAIL: u64 = 64 * 1024;
 /// At most this much of an object's end is read at once.
 const MAX_TAIL: u64 = 1024 * 1024;
 
+/// Estimates where the directory starts, for a block whose catalog entry does not say. Signals with larger pages have
+/// relatively smaller footers.
+fn guessed_start(path: &Path, size: u64) -> u64 {
+    let share = match path.as_ref().split('/').next() {
+        Some("logs") => 256,
+        Some("traces") => 128,
+        _ => 64,
+    };
+    size.saturating_sub((size / share).clamp(MIN_TAIL, MAX_TAIL))
+}
+
 impl Footer {
     /// Reads the footer of an object of `size` bytes.
     pub async fn load(store: Arc<dyn ObjectStore>, path: &Path, size: u64) -> Result<Footer, BlockError> {
-        Self::load_through(&ObjectReader::new(store, path.clone()), size, None, true).await
+        Self::load_through(&ObjectReader::new(store, path.clone()), size, None, None).await
     }
 
     /// Like `load`, but through a cache. The end of the object is cached only if the footer is valid.
     async fn load_through(
         object: &ObjectReader,
         size: u64,
+        directory: Option<v1::DirectoryLocation>,
         cache: Option<&RangeCache>,
-        with_pages: bool,
     ) -> Result<Footer, BlockError> {
         let path = &object.path;
         if size < 12 {
             return Err(BlockError::damaged(path, format!("{size} bytes are too few for a Parquet file")));
         }
-        // Estimate the footer's size as a fraction of the block. Signals with larger pages have relatively smaller
-        // footers.
-        let share = match path.as_ref().split('/').next() {
-            Some("logs") => 256,
-            Some("traces") => 128,
-            _ => 64,
-        };
-        let end = size - (size / share).clamp(MIN_TAIL, MAX_TAIL).min(size)..size;
+        let start = directory.map(|directory| checksums::chunk_start(directory.offset));
+        let end = start.filter(|start| start + 12 <= size).unwrap_or_else(|| guessed_start(path, size))..size;
         if let Some(cache) = cache
             && let Some(tail) = cache.get(path, &end).await
-            && let Ok(footer) = Self::read(object.clone(), size, tail, with_pages).await
+            && let Ok(footer) = Self::read(object.clone(), size, tail).await
         {
             return Ok(footer);
         }
         let from_store = || async {
             let tail = object.read(end.clone()).await?;
-            let footer = Self::read(object.clone(), size, tail.clone(), with_pages).await?;
+            let footer = Self::read(object.clone(), size, tail.clone()).await?;
             if footer.checksums.is_none() && object.read(end.clone()).await? != tail {
                 return Err(object.differs());
             }
             if let Some(cache) = cache {
-                cache.put(path, &end, &tail);
+                cache.put(path, &end, tail);
             }
             Ok(footer)
         };
@@ -88,11 +94,15 @@ impl Footer {
     }
 
     /// Reads the footer of an object that ends with `tail`.
-    async fn read(mut object: ObjectReader, size: u64, tail: Bytes, with_pages: bool) -> Result<Footer, BlockError> {
+    async fn read(mut object: ObjectReader, size: u64, tail: Bytes) -> Result<Footer, BlockError> {
         let path = &object.path.clone();
         read_checksums(&mut object, size, tail).await?;
+        let without_unused = ParquetMetaDataOptions::new()
+            .with_encoding_stats_policy(ParquetStatisticsPolicy::SkipAll)
+            .with_size_stats_policy(ParquetStatisticsPolicy::SkipAll);
         let metadata = ParquetMetaDataReader::new()
-            .with_page_index_policy(if with_pages { PageIndexPolicy::Optional } else { PageIndexPolicy::Skip })
+            .with_metadata_options(Some(without_unused))
+            .with_page_index_policy(PageIndexPolicy::Optional)
             .load_and_finish(&mut object, size);
         let metadata = AssertUnwindSafe(metadata).catch_unwind().await.map_err(|p| panicked(path, &*p))?;
         let metadata = metadata.map_err(|e| BlockError::parquet(path, e))?;
@@ -105,7 +115,8 @@ impl Footer {
         }
         let mut footer = Footer::new(metadata, directory, path, size)?;
         footer.size += object.checksums.as_deref().map_or(0, Checksums::heap_bytes);
-        (footer.checksums, footer.has_pages) = (object.checksums, with_pages);
+        footer.block.directory = object.checksums.as_ref().map(|checksums| pointer.location(checksums.covered));
+        footer.checksums = object.checksums;
         footer.check_columns(path)?;
         Ok(footer)
     }
@@ -136,7 +147,7 @@ impl Footer {
                 leaves.push(leaf);
             }
         }
-        Ok(Footer { arrow, layout, directory, block, checksums: None, has_pages: false, leaves, size: memory })
+        Ok(Footer { arrow, layout, directory, block, checksums: None, leaves, size: memory })
     }
 
     /// Returns the index of a field's column chunk, or `None` if the block does not store the field.
@@ -283,25 +294,23 @@ impl FooterCache {
         self.len() == 0
     }
 
-    pub(crate) async fn get(
-        &self,
-        store: &Arc<dyn ObjectStore>,
-        path: &str,
-        size: u64,
-        with_pages: bool,
-    ) -> Result<Arc<Footer>, BlockError> {
-        if let Some(footer) = self.state.lock().touch(path).filter(|footer| footer.has_pages || !with_pages) {
+    /// Returns whether a block's footer is cached.
+    pub(super) fn has(&self, block: &v1::Block) -> bool {
+        self.state.lock().entries.contains_key(&block.path)
+    }
+
+    pub(crate) async fn get(&self, store: &Arc<dyn ObjectStore>, block: &v1::Block) -> Result<Arc<Footer>, BlockError> {
+        let path = &block.path;
+        if let Some(footer) = self.state.lock().touch(path) {
             return Ok(footer);
         }
         let location = parse_path(path)?;
-        let size = match size {
+        let size = match block.bytes {
             0 => store.head(&location).await.map_err(|e| BlockError::store(&location, e))?.size,
             known => known,
         };
-        let footer = Arc::new(
-            Footer::load_through(&ObjectReader::new(store.clone(), location), size, self.ranges.as_ref(), with_pages)
-                .await?,
-        );
+        let object = ObjectReader::new(store.clone(), location);
+        let footer = Arc::new(Footer::load_through(&object, size, block.directory, self.ranges.as_ref()).await?);
         self.state.lock().insert(path, &footer, self.capacity);
         Ok(footer)
     }
@@ -319,12 +328,11 @@ impl CacheState {
     }
 
     fn insert(&mut self, path: &str, footer: &Arc<Footer>, capacity: usize) {
-        if footer.size > capacity || self.touch(path).is_some_and(|known| known.has_pages) {
+        if footer.size > capacity || self.touch(path).is_some() {
             return;
         }
         self.bytes += footer.size;
-        let replaced = self.entries.insert(path.to_owned(), (Arc::clone(footer), self.clock));
-        self.bytes -= replaced.map_or(0, |(old, _)| old.size);
+        self.entries.insert(path.to_owned(), (Arc::clone(footer), self.clock));
         self.order.insert(self.clock, path.to_owned());
         while self.bytes > capacity {
             let Some((_, oldest)) = self.order.pop_first() else { break };

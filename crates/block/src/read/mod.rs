@@ -2,16 +2,18 @@
 
 mod cache;
 mod columns;
+mod constant;
 mod footer;
+mod indexes;
 mod metrics;
 mod numbers;
 mod object;
 mod plan;
+mod precheck;
 mod predicate;
 mod predicate_message;
 mod prune;
 mod scan;
-mod traces;
 mod verify;
 
 pub use cache::{CacheOptions, RangeCache};
@@ -20,7 +22,6 @@ pub use numbers::{NumberRow, Numbers, to_millis};
 pub use plan::{PruneStats, PrunedRows, RowRange, ScanPlan, ScanRequest};
 pub use predicate::{Comparison, Op, Predicate, Scalar};
 pub use scan::BlockReader;
-pub use traces::possible_traces;
 
 pub(crate) use footer::{Footer, parse_path};
 pub use verify::{Verified, verify};

@@ -52,7 +52,7 @@ impl ObjectReader {
 
     pub async fn read(&self, range: Range<u64>) -> Result<Bytes, BlockError> {
         if let Some(bytes) = self.in_tail(&self.widen(&range)) {
-            return self.checked(&range, bytes);
+            return self.checked(self.checksums.as_deref(), &range, bytes);
         }
         Ok(self.read_ranges(&[range]).await?.pop().unwrap_or_default())
     }
@@ -64,8 +64,7 @@ impl ObjectReader {
         let missing = Vec::from_iter((0..ranges.len()).filter(|at| found[*at].is_none()));
         let wanted = Vec::from_iter(missing.iter().map(|at| ranges[*at].clone()));
         for (at, bytes) in missing.into_iter().zip(repeated(|| self.fetch_confirmed(&wanted)).await?) {
-            cache.put(&self.path, &ranges[at], &bytes);
-            found[at] = Some(bytes);
+            found[at] = Some(cache.put(&self.path, &ranges[at], bytes));
         }
         Ok(found.into_iter().flatten().collect())
     }
@@ -86,32 +85,36 @@ impl ObjectReader {
         if ranges.is_empty() {
             return Ok(Vec::new());
         }
-        let read = self.store.get_ranges(&self.path, &Vec::from_iter(ranges.iter().map(|r| self.widen(r)))).await;
-        let read = read.map_err(|error| BlockError::store(&self.path, error))?;
-        ranges.iter().zip(read).map(|(range, bytes)| self.checked(range, bytes)).collect()
-    }
-
-    /// Returns the checksums that cover a range. Bytes after the covered part were verified when the checksums were
-    /// read.
-    fn checksums_of(&self, range: &Range<u64>) -> Option<&Checksums> {
-        self.checksums.as_deref().filter(|checksums| range.start < checksums.covered)
+        let mut wanted = Vec::from_iter(ranges.iter().map(|range| self.widen(range)));
+        let known = self.checksums.as_deref();
+        let missing = known.and_then(|known| known.missing(&wanted));
+        wanted.extend(missing.clone());
+        let read = self.store.get_ranges(&self.path, &wanted).await;
+        let mut read = read.map_err(|error| BlockError::store(&self.path, error))?;
+        let fetched = known.zip(missing).map(|(known, range)| known.part(&range, &read.pop().unwrap_or_default()));
+        ranges.iter().zip(read).map(|(range, bytes)| self.checked(fetched.as_ref().or(known), range, bytes)).collect()
     }
 
     fn widen(&self, range: &Range<u64>) -> Range<u64> {
-        self.checksums_of(range).map_or(range.clone(), |checksums| checksums.widen(range))
+        covering(self.checksums.as_deref(), range).map_or(range.clone(), |checksums| checksums.widen(range))
     }
 
     /// Verifies the chunks around a range and returns the range's bytes.
-    fn checked(&self, range: &Range<u64>, bytes: Bytes) -> Result<Bytes, BlockError> {
+    fn checked(&self, checksums: Option<&Checksums>, range: &Range<u64>, bytes: Bytes) -> Result<Bytes, BlockError> {
         let start = self.widen(range).start;
         let part = slice(start, &bytes, range).ok_or_else(|| "it is shorter than the catalog says".to_owned());
-        let checked = self.checksums_of(range).map_or(Ok(()), |checksums| checksums.check(start, &bytes));
+        let checked = covering(checksums, range).map_or(Ok(()), |checksums| checksums.check(start, &bytes));
         part.and_then(|part| checked.map(|()| part)).map_err(|what| BlockError::damaged(&self.path, what))
     }
 
     fn in_tail(&self, range: &Range<u64>) -> Option<Bytes> {
         self.tail.as_ref().and_then(|(start, bytes)| slice(*start, bytes, range))
     }
+}
+
+/// Returns the checksums if they cover a range. Bytes after the covered part were verified when the checksums were read.
+fn covering<'a>(checksums: Option<&'a Checksums>, range: &Range<u64>) -> Option<&'a Checksums> {
+    checksums.filter(|checksums| range.start < checksums.covered)
 }
 
 /// Extracts a byte range of the object from a buffer that begins at offset `start`.

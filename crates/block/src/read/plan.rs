@@ -13,7 +13,7 @@ use super::prune::{Meet, Resolved, Test, keep_granules, leaf, meet};
 use super::scan::BlockReader;
 use crate::BlockError;
 use crate::column::{Column, time_column};
-use crate::index::{FilterKind, LINE, candidates, hash_token, hash_trace_id, is_indexed, line_of, tokens, traces};
+use crate::index::{FilterKind, hash_token, is_indexed};
 use crate::layout::Owner;
 use crate::logical::Mapping;
 
@@ -72,6 +72,12 @@ pub struct PrunedRows {
     row_groups: Vec<PlannedRowGroup>,
 }
 
+impl PrunedRows {
+    pub(super) fn none(stats: PruneStats) -> Self {
+        PrunedRows { stats, row_groups: Vec::new() }
+    }
+}
+
 /// A planned scan: see [`BlockReader::scan`].
 pub struct ScanPlan {
     /// Pruning statistics.
@@ -120,6 +126,11 @@ pub(super) struct PlannedRowGroup {
 }
 
 impl PlannedRowGroup {
+    /// Plans to read all granules of a row group.
+    pub fn whole(index: usize, rows: usize, granule_rows: usize) -> Self {
+        PlannedRowGroup { index, rows, granules: vec![true; rows.div_ceil(granule_rows)], picked: None }
+    }
+
     pub fn any(&self) -> bool {
         self.granules.contains(&true)
     }
@@ -203,10 +214,9 @@ impl BlockReader {
         for &index in tenant.map(|t| &t.row_groups).into_iter().flatten() {
             let index = index as usize;
             let rows = footer.metadata().row_group(index).num_rows() as usize;
-            let granules = vec![true; rows.div_ceil(granule_rows)];
             stats.row_groups_total += 1;
-            stats.granules_total += granules.len();
-            row_groups.push(PlannedRowGroup { index, rows, granules, picked: None });
+            stats.granules_total += rows.div_ceil(granule_rows);
+            row_groups.push(PlannedRowGroup::whole(index, rows, granule_rows));
         }
         stats.row_groups_by_time = self.drop_granules(&mut row_groups, &time_tests(layout.signal, predicate));
         if let Some(services) = &predicate.services {
@@ -214,27 +224,22 @@ impl BlockReader {
             stats.row_groups_by_service = self.drop_granules(&mut row_groups, &[test]);
         }
         let mut tests = Vec::new();
-        let mut wanted: Vec<u64> =
-            predicate.tokens.iter().flat_map(|t| tokens(t)).map(|t| hash_token(t.as_bytes())).collect();
+        let mut texts = Vec::from_iter(&predicate.tokens);
         for comparison in &predicate.comparisons {
             let resolved = Resolved::new(layout, &comparison.column, &rest_holds);
             if let (Op::Eq, Scalar::String(text)) = (comparison.op, &comparison.value)
                 && resolved.is_indexed(|column| is_indexed(layout.signal, column))
             {
-                wanted.extend(tokens(text).map(|t| hash_token(t.as_bytes())));
+                texts.push(text);
             }
             tests.extend(resolved.test(comparison));
         }
         stats.row_groups_by_statistics = self.drop_granules(&mut row_groups, &tests);
         if let Some(ids) = &predicate.trace_ids {
-            stats.row_groups_by_trace_id = self.filter_by_traces(&mut row_groups, ids.clone()).await?;
+            stats.row_groups_by_trace_id = self.indexes().filter_by_traces(&mut row_groups, ids.clone()).await?;
         }
-        stats.row_groups_by_tokens = self.filter_by_needles(&mut row_groups, &predicate.needles).await?;
-        wanted.sort_unstable();
-        wanted.dedup();
-        if !wanted.is_empty() {
-            stats.row_groups_by_tokens += self.filter(&mut row_groups, FilterKind::Tokens, &[wanted]).await?;
-        }
+        stats.row_groups_by_tokens =
+            self.indexes().filter_by_texts(&mut row_groups, &predicate.needles, &texts).await?;
         for row_group in &row_groups {
             stats.granules_kept += row_group.granules.iter().filter(|kept| **kept).count();
             stats.rows_selected += row_group.ranges(granule_rows).iter().map(Range::len).sum::<usize>();
@@ -318,68 +323,6 @@ impl BlockReader {
         before - row_groups.len()
     }
 
-    /// Keeps only granules that may hold one of the trace ids. Returns the number of dropped row groups.
-    async fn filter_by_traces(
-        &self,
-        row_groups: &mut Vec<PlannedRowGroup>,
-        mut ids: Vec<[u8; 16]>,
-    ) -> Result<usize, BlockError> {
-        let before = row_groups.len();
-        ids.sort_unstable();
-        row_groups.retain_mut(|row_group| {
-            let bounds = &self.footer.directory.row_groups[row_group.index].trace_bounds;
-            traces::keep_granules(bounds, &ids, &mut row_group.granules);
-            row_group.any()
-        });
-        if ids.len() <= Predicate::MANY_TRACE_IDS {
-            let hashes = Vec::from_iter(ids.iter().map(|id| vec![hash_trace_id(id)]));
-            self.filter(row_groups, FilterKind::TraceIds, &hashes).await?;
-        }
-        Ok(before - row_groups.len())
-    }
-
-    /// Keeps only granules that may hold all hashes of at least one list. Returns the number of dropped row groups.
-    async fn filter(
-        &self,
-        row_groups: &mut Vec<PlannedRowGroup>,
-        kind: FilterKind,
-        any: &[Vec<u64>],
-    ) -> Result<usize, BlockError> {
-        let before = row_groups.len();
-        let mut ranges = Vec::new();
-        let entry_of = |row_group: &PlannedRowGroup| {
-            let filters = &self.footer.directory.row_groups[row_group.index].filters;
-            filters.iter().find(|f| {
-                let fits = f.granules as usize == row_group.granules.len() && f.lines > 0;
-                f.kind == kind as i32 && fits && f.offset.saturating_add(f.size()) <= self.footer.block.bytes
-            })
-        };
-        for entry in row_groups.iter().filter_map(entry_of) {
-            let line = u64::from(entry.granules) * LINE as u64;
-            ranges.extend(any.iter().flatten().map(|hash| {
-                let start = entry.offset + u64::from(line_of(*hash, entry.lines)) * line;
-                start..start + line
-            }));
-        }
-        let mut lines = self.read_ranges(&ranges).await?.into_iter();
-        row_groups.retain_mut(|row_group| {
-            if entry_of(row_group).is_none() {
-                return true;
-            }
-            let mut kept = vec![false; row_group.granules.len()];
-            for all in any {
-                let mut holds = vec![true; kept.len()];
-                for (hash, line) in all.iter().zip(lines.by_ref()) {
-                    holds.iter_mut().zip(candidates(*hash, &line)).for_each(|(holds, candidate)| *holds &= candidate);
-                }
-                kept.iter_mut().zip(holds).for_each(|(kept, holds)| *kept |= holds);
-            }
-            row_group.granules.iter_mut().zip(kept).for_each(|(granule, kept)| *granule &= kept);
-            row_group.any()
-        });
-        Ok(before - row_groups.len())
-    }
-
     /// Filters granules, which are in row order. Keeps a granule if its record and resource attributes may hold all
     /// tokens of at least one list. For metrics, numbers and booleans are tokenized as JSON text.
     pub async fn granules_with(
@@ -400,7 +343,7 @@ impl BlockReader {
             kept.into_iter().for_each(|kept| *kept = true);
         }
         let hashes = any.iter().map(|all| all.iter().map(|token| hash_token(token.as_bytes())).collect());
-        self.filter(&mut row_groups, FilterKind::Tokens, &hashes.collect::<Vec<_>>()).await?;
+        self.indexes().filter(&mut row_groups, FilterKind::Tokens, &hashes.collect::<Vec<_>>()).await?;
         let kept = |granule: &RowRange| {
             let row_group = row_groups.binary_search_by_key(&granule.row_group, |row_group| row_group.index);
             row_group.is_ok_and(|at| row_groups[at].granules[granule.rows.start / granule_rows])

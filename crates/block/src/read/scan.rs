@@ -1,5 +1,6 @@
 //! Reading the rows of a planned scan.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::panic::AssertUnwindSafe;
@@ -19,10 +20,12 @@ use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{ArrowPredicateFn, RowFilter, RowSelection};
 use parquet::arrow::async_reader::ParquetRecordBatchStreamBuilder;
 
+use super::constant::Constant;
 use super::footer::{panicked, parse_path};
+use super::indexes::Indexes;
 use super::object::ObjectReader;
 use super::plan::{IdTest, PlannedRowGroup, ScanPlan};
-use super::{Footer, FooterCache, Predicate, PrunedRows};
+use super::{Footer, FooterCache, Predicate, PruneStats, PrunedRows, precheck};
 use crate::BlockError;
 use crate::logical::Arrays;
 
@@ -46,37 +49,40 @@ impl BlockReader {
         block: Arc<v1::Block>,
         footers: &FooterCache,
     ) -> Result<Self, BlockError> {
-        Self::open_with(store, &block, footers, true).await
+        Self::open_block(store, &block, footers).await
     }
 
-    /// Opens a block and prunes its rows. A search for text rules out most blocks. So it loads a block's page index,
-    /// which is the largest part of the footer, only if rows remain.
+    /// Opens a block and prunes its rows. Returns no reader if the indexes rule out the block before it is opened.
     pub async fn open_pruned(
         store: &Arc<dyn ObjectStore>,
         block: &v1::Block,
         footers: &FooterCache,
         tenant: &TenantId,
         predicate: &Predicate,
-    ) -> Result<(Self, PrunedRows), BlockError> {
-        let mut with_pages = predicate.needles.is_empty();
-        loop {
-            let reader = Self::open_with(store.clone(), block, footers, with_pages).await?;
-            let pruned = reader.prune(tenant, predicate).await?;
-            if reader.footer.has_pages || pruned.stats.rows_selected == 0 {
-                return Ok((reader, pruned));
+    ) -> Result<(Option<Self>, PrunedRows), BlockError> {
+        let mut predicate = Cow::Borrowed(predicate);
+        if let Some(ids) = &predicate.trace_ids {
+            let ids = precheck::possible_traces(store, block, footers, ids).await?;
+            if ids.is_empty() {
+                return Ok((None, PrunedRows::none(PruneStats::default())));
             }
-            with_pages = true;
+            predicate.to_mut().trace_ids = Some(ids);
         }
+        if let Some(stats) = precheck::rule_out(store, block, footers, tenant, &predicate).await? {
+            return Ok((None, PrunedRows::none(stats)));
+        }
+        let reader = Self::open_block(store.clone(), block, footers).await?;
+        let pruned = reader.prune(tenant, &predicate).await?;
+        Ok((Some(reader), pruned))
     }
 
-    async fn open_with(
+    async fn open_block(
         store: Arc<dyn ObjectStore>,
         block: &v1::Block,
         footers: &FooterCache,
-        with_pages: bool,
     ) -> Result<Self, BlockError> {
         let path = parse_path(&block.path)?;
-        let footer = footers.get(&store, &block.path, block.bytes, with_pages).await?;
+        let footer = footers.get(&store, block).await?;
         let mut object = ObjectReader::new(store, path.clone());
         (object.cache, object.checksums) = (footers.ranges.clone(), footer.checksums.clone());
         object.reads_twice = footer.checksums.is_none();
@@ -102,6 +108,10 @@ impl BlockReader {
     /// Reads ranges of the object.
     pub(super) async fn read_ranges(&self, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, BlockError> {
         self.object.read_ranges(ranges).await
+    }
+
+    pub(super) fn indexes(&self) -> Indexes<'_> {
+        Indexes { object: &self.object, directory: &self.footer.directory, size: self.footer.block.bytes }
     }
 
     /// Reads the rows of a plan. Batches have the schema of [`ScanPlan::schema`].
@@ -132,7 +142,10 @@ impl BlockReader {
         if plan.row_groups.is_empty() {
             return Ok(futures::stream::empty().boxed());
         }
-        let read = footer.layout.packed.as_ref().map_or_else(|| needed.clone(), |packed| packed.sources(needed));
+        let mut read = footer.layout.packed.as_ref().map_or_else(|| needed.clone(), |packed| packed.sources(needed));
+        let constant = |field: &usize| Some((*field, Constant::of(&footer, *field, &plan.row_groups)?));
+        let constants = Vec::from_iter(read.iter().filter_map(constant));
+        read.retain(|field| constants.iter().all(|(constant, _)| constant != field));
         let path = self.path.clone();
         let object = self.object.clone();
         let schema = footer.metadata().file_metadata().schema_descr_ptr();
@@ -165,6 +178,9 @@ impl BlockReader {
             let mut arrays = Arrays { columns: vec![None; columns], rows: batch.num_rows() };
             for (index, column) in read.iter().zip(batch.columns()) {
                 arrays.columns[*index] = Some(Arc::clone(column));
+            }
+            for (index, constant) in &constants {
+                arrays.columns[*index] = Some(constant.repeated(arrays.rows));
             }
             if let Some(packed) = &footer.layout.packed {
                 packed.unpack(&mut arrays, &needed)?;

@@ -386,10 +386,11 @@ pub async fn scan_block(
     predicate: Predicate,
 ) -> (Vec<RecordBatch>, PruneStats) {
     let cache = FooterCache::new(1 << 20);
-    let reader = BlockReader::open(Arc::clone(store), Arc::new(block.clone()), &cache).await.unwrap();
+    let (reader, pruned) = BlockReader::open_pruned(store, block, &cache, tenant, &predicate).await.unwrap();
+    let stats = pruned.stats;
+    let Some(reader) = reader else { return (Vec::new(), stats) };
     let request = ScanRequest { tenant: tenant.clone(), columns: columns.to_vec(), predicate };
-    let plan = reader.plan(&request).await.unwrap();
-    let stats = plan.stats;
+    let plan = reader.plan_pruned(&request, pruned).unwrap();
     (reader.scan(plan).try_collect().await.unwrap(), stats)
 }
 

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use arrow_array::RecordBatch;
 use bonghwa_block::{
     BlockError, BlockReader, Column, FooterCache, Predicate, PruneStats, PrunedRows, RowRange, ScanRequest,
-    possible_traces,
 };
 use bonghwa_cluster::TenantBlock;
 use bonghwa_model::{Signal, TenantId};
@@ -247,16 +246,19 @@ pub(crate) async fn plan_with(
         }
     }
     let request = Arc::new(ScanRequest { tenant: source.tenant.clone(), columns, predicate });
-    let with_deleted = deleted.request(&ScanRequest { columns: where_deleted, ..ScanRequest::clone(&request) });
+    let with_deleted = match view.deletes.is_empty() {
+        true => request.clone(),
+        false => deleted.request(&ScanRequest { columns: where_deleted, ..ScanRequest::clone(&request) }),
+    };
     let opening = candidates.into_iter().map(|block| {
         let may_hold = deleted.may_hold(block.rows(), block.block().deletes_through);
         open(source, block, if may_hold { &with_deleted } else { &request }, may_hold)
     });
     let mut opened = stream::iter(opening.collect::<Vec<_>>()).buffered(CONCURRENT_OPENS);
     let mut units = Vec::new();
-    while let Some(block) = opened.try_next().await? {
-        pruned.inside += block.as_ref().map(|block| block.stats).unwrap_or_default();
-        match block.filter(|block| block.stats.rows_selected > 0) {
+    while let Some((stats, block)) = opened.try_next().await? {
+        pruned.inside += stats;
+        match block {
             Some(block) => units.push(Arc::new(Unit::Block(Box::new(block)))),
             None => pruned.blocks_by_index += 1,
         }
@@ -287,26 +289,22 @@ pub(crate) fn share_out(units: &[Arc<Unit>], most: usize) -> Vec<Vec<Arc<Unit>>>
     shares.into_iter().map(|(_, units)| units).collect()
 }
 
-/// Opens and prunes a block. Returns `None` if it has none of the wanted traces.
+/// Opens and prunes a block. Returns no block if no row is left.
 async fn open(
     source: &Source,
     block: TenantBlock,
     request: &ScanRequest,
     deleted: bool,
-) -> Result<Option<PlannedBlock>, QueryError> {
-    let mut predicate = request.predicate.clone();
-    if let Some(ids) = &mut predicate.trace_ids {
-        *ids = possible_traces(&source.store, block.block(), &source.footers, ids).await?;
-        if ids.is_empty() {
-            return Ok(None);
-        }
-    }
+) -> Result<(PruneStats, Option<PlannedBlock>), QueryError> {
+    let ScanRequest { tenant, predicate, .. } = request;
     let (reader, pruned) =
-        BlockReader::open_pruned(&source.store, block.block(), &source.footers, &request.tenant, &predicate).await?;
+        BlockReader::open_pruned(&source.store, block.block(), &source.footers, tenant, predicate).await?;
     let (stats, time) = (pruned.stats, (block.rows().min_time, block.rows().max_time));
-    let (rest, written) =
-        (Rest::Planned { reader: reader.into(), rows: Mutex::new(Some(pruned)) }, block.block().written);
-    Ok(Some(PlannedBlock { rest, stats, time, written, deleted }))
+    let planned = reader.filter(|_| stats.rows_selected > 0).map(|reader| {
+        let rest = Rest::Planned { reader: reader.into(), rows: Mutex::new(Some(pruned)) };
+        PlannedBlock { rest, stats, time, written: block.block().written, deleted }
+    });
+    Ok((stats, planned))
 }
 
 enum By {
