@@ -6,11 +6,10 @@ use std::time::Duration;
 
 use arrow_schema::SchemaRef;
 use bonghwa_block::{FooterCache, RangeCache};
-use bonghwa_cluster::{ClusterView, Directory, seam};
+use bonghwa_cluster::{ClusterView, Directory};
 use bonghwa_model::{Signal, TenantId, TenantSet};
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::execution::session_state::SessionState;
-use datafusion::physical_plan::execute_stream;
 use futures::future::{BoxFuture, try_join_all};
 use object_store::ObjectStore;
 use opentelemetry_proto::tonic::trace::v1::TracesData;
@@ -24,7 +23,7 @@ use crate::prometheus::language as promql;
 use crate::prometheus::series::{MetricsOptions, SeriesCache};
 use crate::range::language::Parse;
 use crate::range::results_cache::ResultsCache;
-use crate::sql::table::{OneSchema, Part, SignalTable, Tables};
+use crate::sql::table::Part;
 use crate::sql::{session, statement};
 use crate::storage::leaderless::Leaderless;
 use crate::storage::plan::Source;
@@ -243,16 +242,15 @@ impl Engine {
     ) -> BoxFuture<'_, Result<TraceAnswer, QueryError>> {
         let tenants = tenants.clone();
         Box::pin(async move {
-            let missing = Missing::default();
-            let (engine, of, left_out) = (self.clone(), tenants.clone(), missing.clone());
-            let plan: Plan = Box::new(move |lifetime| {
-                let (engine, tenants, left_out) = (engine.clone(), of.clone(), left_out.clone());
-                Box::pin(async move { engine.trace_rows(&tenants, trace_id, time, &lifetime, &left_out).await })
+            let answer = self.ask(tenants, Duration::MAX, move |engine, tenants, missing, lifetime| {
+                Box::pin(async move {
+                    let views = engine.views(&tenants, &[Signal::Traces].into(), &lifetime).await?;
+                    missing.note(&views);
+                    let rows = trace::rows(&engine.parts(&views, Signal::Traces), trace_id, time).await?;
+                    trace::collect(rows, trace_id, engine.limits.memory_bytes, &lifetime).await
+                })
             });
-            let lifetime = Lifetime::new(self.limits.timeout, &self.limits.pool);
-            let rows = self.limits.clone().run(tenants.first(), plan).await?;
-            let (trace, is_cut) = trace::collect(rows, trace_id, self.limits.memory_bytes, &lifetime).await?;
-            let missing = missing.take();
+            let ((trace, is_cut), missing) = answer.await?.into_parts();
             if trace.is_none() && !missing.is_empty() {
                 let missing = missing.join(", ");
                 return Err(QueryError::Unavailable(format!(
@@ -261,27 +259,6 @@ impl Engine {
             }
             Ok(TraceAnswer { trace, is_cut, missing })
         })
-    }
-
-    async fn trace_rows(
-        &self,
-        tenants: &TenantSet,
-        trace_id: [u8; 16],
-        time: Option<(i64, i64)>,
-        lifetime: &Lifetime,
-        missing: &Missing,
-    ) -> Result<SendableRecordBatchStream, QueryError> {
-        let limit = self.limits.memory_bytes;
-        let views = self.views(tenants, &BTreeSet::from([Signal::Traces]), lifetime).await?;
-        missing.note(&views);
-        let runtime =
-            session::runtime(limit, &lifetime.memory).map_err(|error| QueryError::Internal(error.strip_backtrace()))?;
-        let no_tables = OneSchema::new(session::SCHEMA, Tables::new(&BTreeMap::new()));
-        let state = session::of_query(&self.base, no_tables, &runtime, seam::unix_nanos()).build();
-        let table = SignalTable::new(Signal::Traces, self.parts(&views, Signal::Traces), &[]);
-        let plan = trace::plan(&state, table, trace_id, time).await;
-        let plan = plan.map_err(|error| QueryError::execution(&error, limit))?;
-        execute_stream(plan, state.task_ctx()).map_err(|error| QueryError::execution(&error, limit))
     }
 
     /// Takes each tenant's views and source. The views can be independent, because no record belongs to two tenants.

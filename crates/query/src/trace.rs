@@ -6,15 +6,12 @@ use std::sync::Arc;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Int32Type, TimestampNanosecondType};
 use arrow_array::{Array, Int32Array, RecordBatch, StringArray, TimestampNanosecondArray};
+use bonghwa_block::{Column, Predicate, base_columns};
 use bonghwa_model::spans::{SPAN_KINDS, STATUS_CODES};
-use bonghwa_model::{Value, json};
-use datafusion::catalog::{Session, TableProvider};
-use datafusion::common::ScalarValue;
-use datafusion::error::DataFusionError;
-use datafusion::execution::SendableRecordBatchStream;
-use datafusion::logical_expr::{Expr, ident, lit};
-use datafusion::physical_plan::ExecutionPlan;
-use futures::TryStreamExt;
+use bonghwa_model::{Signal, Value, json};
+use futures::future::try_join_all;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
 use opentelemetry_proto::tonic::common::v1::{
     AnyValue, ArrayValue, InstrumentationScope, KeyValue, KeyValueList, any_value,
 };
@@ -24,28 +21,33 @@ use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Sta
 
 use crate::QueryError;
 use crate::admission::lifetime::Lifetime;
-use crate::sql::table::SignalTable;
+use crate::sql::table::Part;
+use crate::storage::{plan, scan};
 
 /// A trace may extend this far beyond the caller's time hint.
 pub(crate) const SLACK: i64 = 3_600_000_000_000;
 
-/// Returns the scan for a trace's rows. The hint is in Unix nanoseconds, both inclusive.
-pub(crate) async fn plan(
-    state: &dyn Session,
-    table: SignalTable,
-    trace_id: [u8; 16],
-    hint: Option<(i64, i64)>,
-) -> Result<Arc<dyn ExecutionPlan>, DataFusionError> {
-    let mut filters = vec![ident("trace_id").eq(lit(hex(&trace_id)))];
-    if let Some((start, end)) = hint {
-        filters.push(ident("start_time").gt_eq(instant(start.saturating_sub(SLACK))));
-        filters.push(ident("start_time").lt_eq(instant(end.saturating_add(SLACK))));
-    }
-    table.scan(state, None, &filters, None).await
-}
+/// The number of blocks and tails that are read at once.
+const CONCURRENT_READS: usize = 8;
 
-fn instant(nanos: i64) -> Expr {
-    lit(ScalarValue::TimestampNanosecond(Some(nanos), Some("UTC".into())))
+type Rows = BoxStream<'static, Result<RecordBatch, QueryError>>;
+
+/// Returns a trace's rows, and possibly others. The hint is in Unix nanoseconds, both inclusive.
+pub(crate) async fn rows(parts: &[Part], trace_id: [u8; 16], hint: Option<(i64, i64)>) -> Result<Rows, QueryError> {
+    let mut predicate = Predicate { trace_ids: Some(vec![trace_id]), ..Default::default() };
+    if let Some((start, end)) = hint {
+        (predicate.min_time, predicate.max_time) = (start.saturating_sub(SLACK), end.saturating_add(SLACK));
+    }
+    let columns = Vec::from_iter(base_columns(Signal::Traces).iter().map(|column| Column::Base(column.name)));
+    let plans = parts.iter().map(|part| plan::plan(&part.source, &part.view, columns.clone(), predicate.clone(), true));
+    let mut reads = Vec::new();
+    for plan in try_join_all(plans).await?.into_iter().map(Arc::new) {
+        for unit in plan::share_out(&plan.units, 1).into_iter().flatten() {
+            let plan = plan.clone();
+            reads.push(stream::once(async move { scan::open(&plan, &unit).await }).try_flatten().boxed());
+        }
+    }
+    Ok(stream::iter(reads).flatten_unordered(CONCURRENT_READS).map_err(|error| QueryError::of_stream(&error)).boxed())
 }
 
 fn hex(id: &[u8]) -> String {
@@ -55,14 +57,14 @@ fn hex(id: &[u8]) -> String {
 /// Builds the trace from the scanned rows, unless the query is canceled. The trace is `None` if there are no spans.
 /// Also returns whether the trace was cut to fit into memory.
 pub(crate) async fn collect(
-    mut rows: SendableRecordBatchStream,
+    mut rows: Rows,
     trace_id: [u8; 16],
     memory_bytes: usize,
     lifetime: &Lifetime,
 ) -> Result<(Option<TracesData>, bool), QueryError> {
     let mut trace = Trace { id: hex(&trace_id), ..Default::default() };
     let mut bytes = 0;
-    while let Some(batch) = rows.try_next().await.map_err(|error| QueryError::of_stream(&error))? {
+    while let Some(batch) = rows.try_next().await? {
         if bytes > memory_bytes {
             return Ok((trace.finish(), true));
         }

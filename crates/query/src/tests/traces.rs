@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use arrow_array::RecordBatch;
 use arrow_schema::{DataType, Field, Schema};
 use bonghwa_model::{Signal, TenantSet, Value};
-use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::stream;
 use opentelemetry_proto::tonic::common::v1::any_value::Value as V;
 
@@ -93,8 +92,7 @@ async fn many_scopes_take_no_longer_than_many_spans() {
 async fn building_a_trace_has_a_time_limit() {
     let schema = Arc::new(Schema::new(vec![Field::new("trace_id", DataType::Utf8, false)]));
     for (timeout, ends) in [(Duration::from_secs(60), false), (Duration::ZERO, true)] {
-        let batches = stream::iter([Ok(RecordBatch::new_empty(schema.clone()))]);
-        let rows = Box::pin(RecordBatchStreamAdapter::new(schema.clone(), batches));
+        let rows = Box::pin(stream::iter([Ok(RecordBatch::new_empty(schema.clone()))]));
         let built = trace::collect(rows, [7; 16], usize::MAX, &Lifetime::new(timeout, &Pool::new(1 << 30))).await;
         assert_eq!(matches!(built, Err(QueryError::Timeout(_))), ends, "{built:?}");
     }
