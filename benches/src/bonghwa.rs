@@ -17,6 +17,8 @@ pub const NAME: &str = "Bonghwa";
 
 const START: Duration = Duration::from_secs(60);
 const FLUSH: Duration = Duration::from_secs(300);
+/// Compacting 20 million spans takes several minutes on one core.
+const COMPACTION: Duration = Duration::from_secs(3_600);
 
 /// A running server. It uses the default settings, unless the caller's environment variables override them.
 pub struct Bonghwa {
@@ -110,7 +112,7 @@ impl Bonghwa {
     /// Runs all pending compactions, one level after another.
     pub async fn compact(&self) -> Result<()> {
         for _ in 0..3 {
-            let answer = self.http.post(format!("{}/admin/compact", self.api)).send().await?;
+            let answer = self.http.post(format!("{}/admin/compact", self.api)).timeout(COMPACTION).send().await?;
             let status = answer.status();
             ensure!(status.is_success(), "POST /admin/compact answers {status}: {}", answer.text().await?);
         }

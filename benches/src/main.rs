@@ -63,8 +63,8 @@ pub struct Options {
     /// Use a twentieth of the items and one run. This is only for trying the benchmark: do not quote the results
     #[arg(long)]
     quick: bool,
-    /// Runs per server after a warm-up. The median is reported [default: 5; 1 for `storage`; `logs` and `traces` repeat
-    /// each query for one second]
+    /// Runs per server after a warm-up. The median is reported [default: 5; 1 for `storage`; 10 turns for `queries`; `logs`
+    /// and `traces` repeat each query for one second]
     #[arg(long)]
     runs: Option<usize>,
     /// Only this signal; may be repeated [default: all]

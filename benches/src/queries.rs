@@ -2,8 +2,8 @@
 //! one month of a few series.
 //!
 //! All servers get the same remote write requests, so names and labels are identical. Each query runs once as a
-//! warm-up. The result is the median time of the later runs, measured at the HTTP client. The answers of the servers
-//! are compared, to detect a fast but wrong answer.
+//! warm-up. Then the servers take turns, because the machine's speed changes from minute to minute. The result is the
+//! median time at the HTTP client. The answers of the servers are compared, to detect a fast but wrong answer.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -23,10 +23,11 @@ use crate::report::{self, Align, Spread, Table};
 const START: i64 = 1_767_225_600;
 const STEP: i64 = 15;
 
-/// The minimum time for which a query is repeated, and the maximum number of runs. The repetition keeps a short
-/// disturbance on the machine from distorting the result of one server.
-const LEAST: Duration = Duration::from_secs(2);
-const MOST_RUNS: usize = 10_000;
+/// How long a server repeats a query in one turn. A short query needs many runs, because waking an idle core can take
+/// as long as the query.
+const TURN: Duration = Duration::from_millis(200);
+/// The number of turns per server, unless `--runs` is given.
+const TURNS: usize = 10;
 
 /// A configuration that prevents flushes, so that all data stays in heads.
 const NO_FLUSH: &str = "{ ingester: { flush_bytes: 6GiB, head_bytes: 8GiB, flush_age: 1h } }";
@@ -112,10 +113,8 @@ struct Timed {
     differ: Vec<String>,
 }
 
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 struct Bench {
-    #[serde(skip)]
-    shapes: Vec<&'static Shape>,
     systems: Vec<String>,
     timed: Vec<Timed>,
     missing: Vec<String>,
@@ -140,17 +139,6 @@ pub async fn measure(options: &Options) -> Result<impl Serialize + use<>> {
     // Send the oldest set first, because Prometheus rejects samples that are much older than its newest one.
     let sets = [sets::month(), options.metrics().remote_write, sets::histograms(steps)];
     let steps = i64::try_from(steps)?;
-    let runs = options.runs(5);
-    let ours = format!("{} {}", bonghwa::NAME, bonghwa::version()?);
-    let shapes: Vec<&Shape> = SHAPES.iter().filter(|shape| shape.name.contains(&options.query)).collect();
-    let timed = shapes.iter().map(|shape| Timed {
-        query: shape.name,
-        times: BTreeMap::new(),
-        cpu: BTreeMap::new(),
-        differ: Vec::new(),
-    });
-    let timed = timed.collect();
-    let mut bench = Bench { shapes, systems: vec![ours.clone()], timed, missing: Vec::new() };
     let server = Bonghwa::start_with(SERVER, if options.tail { NO_FLUSH } else { "" }).await?;
     for set in &sets {
         server.send_remote_write(set).await?;
@@ -159,77 +147,74 @@ pub async fn measure(options: &Options) -> Result<impl Serialize + use<>> {
         server.flush().await?;
         server.compact().await?;
     }
-    let answers = bench.ask(&ours, Server::Ours(server), steps, runs, None).await?;
+    let mut servers = vec![(format!("{} {}", bonghwa::NAME, bonghwa::version()?), Server::Ours(server))];
+    let mut bench = Bench::default();
     for kind in Kind::ALL.into_iter().filter(|_| !options.no_peers) {
-        let asked = bench.peer(kind, &sets, steps, runs, &answers).await;
-        if let Err(error) = asked {
-            bench.missing.push(format!("{}: {error:#}", kind.name()));
+        match peer(kind, &sets).await {
+            Ok(peer) => servers.push(peer),
+            Err(error) => bench.missing.push(format!("{}: {error:#}", kind.name())),
         }
+    }
+    for shape in SHAPES.iter().filter(|shape| shape.name.contains(&options.query)) {
+        bench.time(&servers, shape, steps, options.runs(TURNS)).await?;
+    }
+    for (name, server) in servers {
+        bench.systems.push(name);
+        server.stop().await?;
     }
     bench.print();
     Ok(bench)
 }
 
-impl Bench {
-    async fn peer(&mut self, kind: Kind, sets: &[Set], steps: i64, runs: usize, ours: &[Value]) -> Result<()> {
-        let name = format!("{} {}", kind.name(), kind.version()?);
-        let server = MetricStore::start(kind, SERVER).await?;
-        for set in sets {
-            server.send(set).await?;
-        }
-        server.flush().await?;
-        server.check(sets).await?;
-        // Wait until the server's background work ends, so that it does not slow the queries down.
-        server.settled_memory().await?;
-        self.systems.push(name.clone());
-        self.ask(&name, Server::Peer(server), steps, runs, Some(ours)).await?;
-        Ok(())
+/// Starts and fills a peer. Returns it with its name.
+async fn peer(kind: Kind, sets: &[Set]) -> Result<(String, Server)> {
+    let server = MetricStore::start(kind, SERVER).await?;
+    for set in sets {
+        server.send(set).await?;
     }
+    server.flush().await?;
+    server.check(sets).await?;
+    // Wait until the server's background work ends, so that it does not slow the queries down.
+    server.settled_memory().await?;
+    Ok((format!("{} {}", kind.name(), kind.version()?), Server::Peer(server)))
+}
 
-    /// Runs and times all queries on one server, and returns their answers.
-    async fn ask(
-        &mut self,
-        name: &str,
-        server: Server,
-        steps: i64,
-        runs: usize,
-        ours: Option<&[Value]>,
-    ) -> Result<Vec<Value>> {
-        let mut answers = Vec::new();
-        for (at, shape) in self.shapes.clone().into_iter().enumerate() {
-            let answer = match server.ask(shape, steps).await {
-                // If a peer rejects a query, record the error and continue with the other queries.
-                Err(error) if ours.is_some() => {
+impl Bench {
+    /// Times one query on all servers. Bonghwa must be the first server.
+    async fn time(&mut self, servers: &[(String, Server)], shape: &Shape, steps: i64, turns: usize) -> Result<()> {
+        let mut timed = Timed { query: shape.name, times: BTreeMap::new(), cpu: BTreeMap::new(), differ: Vec::new() };
+        let (mut ours, mut answering) = (None, Vec::new());
+        for (name, server) in servers {
+            match (server.ask(shape, steps).await, &ours) {
+                (Ok(answer), Some(ours)) => timed.differ.extend((!same(ours, &answer)).then(|| name.clone())),
+                (answer, None) => {
+                    let answer = answer.with_context(|| shape.query)?;
+                    ensure!(answer.as_array().is_some_and(|series| !series.is_empty()), "{}: no series", shape.query);
+                    ours = Some(answer);
+                }
+                (Err(error), Some(_)) => {
                     self.missing.push(format!("{name}, {}: {error:#}", shape.name));
-                    answers.push(Value::Null);
                     continue;
                 }
-                answer => answer.with_context(|| shape.query)?,
-            };
-            ensure!(
-                ours.is_some() || answer.as_array().is_some_and(|series| !series.is_empty()),
-                "{}: no series",
-                shape.query
-            );
-            let (mut times, before) = (Vec::new(), server.cpu()?);
-            let first = Instant::now();
-            // A short query needs many runs, because waking an idle core can take as long as the query.
-            while times.len() < runs || (first.elapsed() < LEAST && times.len() < MOST_RUNS) {
-                let began = Instant::now();
-                server.ask(shape, steps).await?;
-                times.push(began.elapsed().as_secs_f64() * 1e3);
             }
-            let runs = times.len();
-            let timed = &mut self.timed[at];
-            timed.cpu.insert(name.to_owned(), (server.cpu()? - before) * 1e3 / runs as f64);
-            timed.times.insert(name.to_owned(), Spread::of(times));
-            if ours.is_some_and(|ours| !same(&ours[at], &answer)) {
-                timed.differ.push(name.to_owned());
-            }
-            answers.push(answer);
+            answering.push((name, server, server.cpu()?, Vec::new()));
         }
-        server.stop().await?;
-        Ok(answers)
+        for _ in 0..turns {
+            for (_, server, _, times) in &mut answering {
+                let turn = Instant::now();
+                while turn.elapsed() < TURN {
+                    let began = Instant::now();
+                    server.ask(shape, steps).await?;
+                    times.push(began.elapsed().as_secs_f64() * 1e3);
+                }
+            }
+        }
+        for (name, server, cpu_before, times) in answering {
+            timed.cpu.insert(name.clone(), (server.cpu()? - cpu_before) * 1e3 / times.len() as f64);
+            timed.times.insert(name.clone(), Spread::of(times));
+        }
+        self.timed.push(timed);
+        Ok(())
     }
 
     fn print(&self) {
