@@ -6,7 +6,7 @@ mod script;
 
 use bonghwa_promql::Query;
 use bonghwa_promql::syntax::Function;
-use bonghwa_timeseries::Params;
+use bonghwa_timeseries::{Params, Value};
 use proptest::prelude::*;
 use script::check::{evaluate, in_parts, in_shares};
 use script::{Command, Store, parse};
@@ -114,6 +114,16 @@ load 30s
     store
 }
 
+#[test]
+fn equal_counts_of_values_are_sorted_by_their_labels() {
+    // A random order of three series would be right in one run of six.
+    for _ in 0..20 {
+        let answer = evaluate(&store(), r#"sort(count_values("v", b_bucket))"#, Params::instant(500_000), 3).unwrap();
+        let Value::Vector(samples) = answer.value else { panic!("an instant query gave no vector") };
+        assert_eq!(Vec::from_iter(samples.iter().map(|sample| sample.labels.get("v"))), ["16", "32", "48"]);
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 1500, ..ProptestConfig::default() })]
 
@@ -176,7 +186,7 @@ proptest! {
         match (one, three) {
             (Ok(one), Ok(three)) => {
                 let keys = |answer: &bonghwa_timeseries::Answer| match &answer.value {
-                    bonghwa_timeseries::Value::Matrix(series) => {
+                    Value::Matrix(series) => {
                         series.iter().map(|s| (s.labels.clone(), s.floats.len(), s.histograms.len())).collect()
                     }
                     _ => vec![],

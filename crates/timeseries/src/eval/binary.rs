@@ -113,8 +113,10 @@ impl Operation {
     /// MetricsQL's `default`: fills gaps on the left from the right, and adds series that exist only on the right.
     fn default(&self, mut left: Vec<Row>, mut right: Vec<Row>, len: usize, usage: &Usage) -> Result<Vec<Row>, Error> {
         let mut taken = vec![];
-        for found in self.matches(&left, &right).0 {
+        for mut found in self.matches(&left, &right).0 {
             usage.check()?;
+            // If several series could fill a gap, their labels decide. Their order depends on how they were read.
+            found.right.sort_by_key(|row| &right[*row].labels);
             let filler = |step| found.right.iter().find_map(|r| right[*r].point(step));
             let fillers: Vec<Option<Point>> =
                 if found.left.is_empty() { vec![] } else { (0..len).map(filler).collect() };

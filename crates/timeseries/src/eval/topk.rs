@@ -299,5 +299,8 @@ pub(crate) fn count_values(
             *cell = if is_absent(*cell) { 1.0 } else { *cell + 1.0 };
         }
     }
-    Ok(counts.into_values().collect())
+    // `sort` keeps the order of equal values, so that order must not depend on the hash map.
+    let mut rows = Vec::from_iter(counts.into_values());
+    rows.sort_unstable_by(|a, b| a.labels.cmp(&b.labels));
+    Ok(rows)
 }
