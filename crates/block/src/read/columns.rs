@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use arrow_array::{ArrayRef, DictionaryArray, Int32Array, StringArray, new_null_array};
+use arrow_array::ArrayRef;
 use arrow_schema::{DataType, Schema};
 use bonghwa_model::{Signal, TenantId};
 use futures::TryStreamExt;
@@ -12,6 +12,7 @@ use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::file::metadata::ColumnChunkMetaData;
 use parquet::file::page_index::column_index::ColumnIndexMetaData;
 
+use super::constant::Constant;
 use super::plan::RowRange;
 use super::scan::BlockReader;
 use crate::logical::Arrays;
@@ -85,8 +86,9 @@ impl BlockReader {
         let (mut stored, mut fields) = (BTreeSet::new(), None);
         for &at in &plan.mapping.needed {
             let as_dictionary = of_spans || copied.contains(&at);
-            arrays.columns[at] = self.constant(at, &span, count, as_dictionary);
-            if arrays.columns[at].is_some() {
+            if let Some(constant) = self.constant(at, &span) {
+                let build = if as_dictionary { Constant::repeated_in_dictionary } else { Constant::repeated };
+                arrays.columns[at] = Some(build(&constant, count));
                 continue;
             }
             stored.insert(at);
@@ -112,19 +114,12 @@ impl BlockReader {
         columns.map_err(|error| error.at(&self.path))
     }
 
-    /// Builds `count` rows of a column from statistics, if those show that all rows of the range have one value.
-    fn constant(&self, field: usize, rows: &RowRange, count: usize, as_dictionary: bool) -> Option<ArrayRef> {
-        let (chunk, data_type) =
-            (self.chunk(rows.row_group, field)?, self.footer.arrow.schema().field(field).data_type());
-        if chunk.statistics()?.null_count_opt()? == chunk.num_values() as u64 {
-            return Some(new_null_array(data_type, count));
-        }
-        let text = self.only_text(field, rows).filter(|_| *data_type == DataType::Utf8)?;
-        let texts = Arc::new(StringArray::new_repeated(text, if as_dictionary { 1 } else { count }));
-        Some(if as_dictionary {
-            Arc::new(DictionaryArray::new(Int32Array::from(vec![0; count]), texts))
-        } else {
-            texts
+    /// Returns the value of a column, if statistics prove that all the given rows have that value.
+    fn constant(&self, field: usize, rows: &RowRange) -> Option<Constant> {
+        let data_type = self.footer.arrow.schema().field(field).data_type();
+        Constant::of_chunk(self.chunk(rows.row_group, field)?, data_type).or_else(|| {
+            let text = self.only_text(field, rows).filter(|_| *data_type == DataType::Utf8)?;
+            Some(Constant::Text(text.to_owned()))
         })
     }
 

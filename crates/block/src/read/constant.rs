@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use arrow_array::{ArrayRef, Int32Array, StringArray, new_null_array};
+use arrow_array::{ArrayRef, DictionaryArray, Int32Array, StringArray, new_null_array};
 use arrow_schema::DataType;
 use bonghwa_model::Signal;
 use parquet::file::metadata::ColumnChunkMetaData;
@@ -35,7 +35,8 @@ impl Constant {
         of(first).filter(|first| others.iter().all(|other| of(other).as_ref() == Some(first)))
     }
 
-    fn of_chunk(chunk: &ColumnChunkMetaData, data_type: &DataType) -> Option<Self> {
+    /// Returns the value of a column in one row group, if statistics prove that it is the same in all rows.
+    pub fn of_chunk(chunk: &ColumnChunkMetaData, data_type: &DataType) -> Option<Self> {
         let statistics = chunk.statistics()?;
         let nulls = statistics.null_count_opt()?;
         if nulls == chunk.num_values() as u64 {
@@ -56,6 +57,14 @@ impl Constant {
             Constant::Null(data_type) => new_null_array(data_type, rows),
             Constant::Text(text) => Arc::new(StringArray::new_repeated(text, rows)),
             Constant::Int32(number) => Arc::new(Int32Array::from_value(*number, rows)),
+        }
+    }
+
+    /// Like [`Self::repeated`], but a text is stored only once, in a dictionary array.
+    pub fn repeated_in_dictionary(&self, rows: usize) -> ArrayRef {
+        match self {
+            Constant::Text(_) => Arc::new(DictionaryArray::new(Int32Array::from_value(0, rows), self.repeated(1))),
+            Constant::Null(_) | Constant::Int32(_) => self.repeated(rows),
         }
     }
 }
