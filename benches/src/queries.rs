@@ -3,13 +3,14 @@
 //!
 //! All servers get the same remote write requests, so names and labels are identical. Each query runs once as a
 //! warm-up. Then the servers take turns, because the machine's speed changes from minute to minute. The result is the
-//! median time at the HTTP client. The answers of the servers are compared, to detect a fast but wrong answer.
+//! median time until the client has the whole body. The answers are compared, to detect a fast but wrong one.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use bonghwa_benches::sets::{self, Set};
+use bytes::Bytes;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -28,6 +29,10 @@ const STEP: i64 = 15;
 const TURN: Duration = Duration::from_millis(200);
 /// The number of turns per server, unless `--runs` is given.
 const TURNS: usize = 10;
+/// A turn is repeated if the other servers took more than this share of the core, for example to compact their data.
+const MOST_FOR_OTHERS: f64 = 0.1;
+/// How long to wait for a turn that the other servers do not disturb.
+const PATIENCE: Duration = Duration::from_secs(600);
 
 /// A configuration that prevents flushes, so that all data stays in heads.
 const NO_FLUSH: &str = "{ ingester: { flush_bytes: 6GiB, head_bytes: 8GiB, flush_age: 1h } }";
@@ -174,8 +179,6 @@ async fn peer(kind: Kind, sets: &[Set]) -> Result<(String, Server)> {
     }
     server.flush().await?;
     server.check(sets).await?;
-    // Wait until the server's background work ends, so that it does not slow the queries down.
-    server.settled_memory().await?;
     Ok((format!("{} {}", kind.name(), kind.version()?), Server::Peer(server)))
 }
 
@@ -185,7 +188,8 @@ impl Bench {
         let mut timed = Timed { query: shape.name, times: BTreeMap::new(), cpu: BTreeMap::new(), differ: Vec::new() };
         let (mut ours, mut answering) = (None, Vec::new());
         for (name, server) in servers {
-            match (server.ask(shape, steps).await, &ours) {
+            let answer = server.ask(shape, steps).await.and_then(|body| series(&body));
+            match (answer, &ours) {
                 (Ok(answer), Some(ours)) => timed.differ.extend((!same(ours, &answer)).then(|| name.clone())),
                 (answer, None) => {
                     let answer = answer.with_context(|| shape.query)?;
@@ -197,20 +201,16 @@ impl Bench {
                     continue;
                 }
             }
-            answering.push((name, server, server.cpu()?, Vec::new()));
+            answering.push((name, server, Turns::default()));
         }
         for _ in 0..turns {
-            for (_, server, _, times) in &mut answering {
-                let turn = Instant::now();
-                while turn.elapsed() < TURN {
-                    let began = Instant::now();
-                    server.ask(shape, steps).await?;
-                    times.push(began.elapsed().as_secs_f64() * 1e3);
-                }
+            for (name, server, turns) in &mut answering {
+                let others = servers.iter().filter(|(other, _)| other != *name).map(|(_, other)| other);
+                turns.take(server, &Vec::from_iter(others), shape, steps).await?;
             }
         }
-        for (name, server, cpu_before, times) in answering {
-            timed.cpu.insert(name.clone(), (server.cpu()? - cpu_before) * 1e3 / times.len() as f64);
+        for (name, _, Turns { times, cpu }) in answering {
+            timed.cpu.insert(name.clone(), cpu * 1e3 / times.len() as f64);
             timed.times.insert(name.clone(), Spread::of(times));
         }
         self.timed.push(timed);
@@ -244,8 +244,40 @@ impl Bench {
     }
 }
 
+/// What one server's turns with one query measured.
+#[derive(Default)]
+struct Turns {
+    /// The time of each request, in milliseconds.
+    times: Vec<f64>,
+    /// The server's CPU time for all requests, in seconds.
+    cpu: f64,
+}
+
+impl Turns {
+    /// Adds a turn during which the other servers left the core free.
+    async fn take(&mut self, server: &Server, others: &[&Server], shape: &Shape, steps: i64) -> Result<()> {
+        let cpu_of_others = || others.iter().map(|other| other.cpu()).sum::<Result<f64>>();
+        let first = Instant::now();
+        while first.elapsed() < PATIENCE {
+            let (turn, cpu, of_others, mut times) = (Instant::now(), server.cpu()?, cpu_of_others()?, Vec::new());
+            while turn.elapsed() < TURN {
+                let began = Instant::now();
+                server.ask(shape, steps).await?;
+                times.push(began.elapsed().as_secs_f64() * 1e3);
+            }
+            if cpu_of_others()? - of_others <= MOST_FOR_OTHERS * turn.elapsed().as_secs_f64() {
+                self.times.extend(times);
+                self.cpu += server.cpu()? - cpu;
+                return Ok(());
+            }
+        }
+        bail!("{}: the other servers are still busy after {PATIENCE:?}", shape.name)
+    }
+}
+
 impl Server {
-    async fn ask(&self, shape: &Shape, steps: i64) -> Result<Value> {
+    /// Sends a query, and returns the body of the answer.
+    async fn ask(&self, shape: &Shape, steps: i64) -> Result<Bytes> {
         let end = START + (steps - 1) * STEP;
         let times = |start: i64, end: i64, step: i64| {
             let times = [("start", start), ("end", end), ("step", step)];
@@ -264,9 +296,9 @@ impl Server {
         };
         // Results caches are disabled on every server, so that the evaluation itself is measured.
         let answer = http.get(url).query(&parameters).header("cache-control", "no-store").send().await?;
-        let (status, text) = (answer.status(), answer.text().await?);
-        ensure!(status.is_success(), "{path} answers {status}: {text}");
-        Ok(serde_json::from_str::<Value>(&text)?["data"]["result"].take())
+        let (status, body) = (answer.status(), answer.bytes().await?);
+        ensure!(status.is_success(), "{path} answers {status}: {}", String::from_utf8_lossy(&body));
+        Ok(body)
     }
 
     /// Returns the CPU seconds that the server has used so far.
@@ -284,6 +316,11 @@ impl Server {
             Server::Peer(server) => server.stop().await,
         }
     }
+}
+
+/// Returns the series of an answer.
+fn series(body: &[u8]) -> Result<Value> {
+    Ok(serde_json::from_slice::<Value>(body)?["data"]["result"].take())
 }
 
 /// Returns whether two answers have the same series, with the same number of values. The values are not compared,
