@@ -96,7 +96,7 @@ impl Options {
         self.signals.is_empty() || self.signals.contains(&signal)
     }
 
-    /// Returns the number of requests per set. A full run has a million log records or spans, or four million points.
+    /// Returns how many write requests a benchmark sends for each signal.
     fn requests(&self) -> usize {
         if self.quick { 50 } else { 1_000 }
     }

@@ -9,7 +9,7 @@ use crate::syntax::parse_matchers;
 /// The maximum number of values in one series.
 const MAX_VALUES: usize = 1_000_000;
 
-/// A value or a gap. The flag says whether a histogram's reset hint was given.
+/// One sample of a series, or a gap. The flag says whether the text set a histogram's `counter_reset_hint`.
 pub type Item = Option<(Point, bool)>;
 
 /// Parses a single number.
@@ -168,8 +168,8 @@ fn combine(a: &Histogram, b: &Histogram, sign: char) -> Histogram {
             }
         }
     }
-    // As in histogram addition, the result is a gauge if either input is. Otherwise, different reset hints give an
-    // unknown hint.
+    // Histograms are added with the same rule: if either one is a gauge, the result is a gauge. Otherwise, if their
+    // reset hints differ, the result's hint is unknown.
     sum.hint = match (a.hint, b.hint) {
         (x, y) if x == y => x,
         (ResetHint::Gauge, _) | (_, ResetHint::Gauge) => ResetHint::Gauge,

@@ -67,7 +67,7 @@ fn answer() -> impl Strategy<Value = Answer> {
     )
 }
 
-/// Formats an answer bit-exactly.
+/// Formats an answer, with the exact bits of each float.
 fn bits(answer: &Answer) -> String {
     let Value::Matrix(series) = &answer.value else { panic!("no matrix") };
     let of = |value: f64| value.to_bits();

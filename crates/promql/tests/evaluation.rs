@@ -97,12 +97,12 @@ fn limits_end_a_query_with_their_number() {
         let error = run(plan("x_total", with(limits)), 2).unwrap_err();
         assert!(error.to_string().contains(expected), "{error}");
     }
-    // A group of ten series needs as many points as one series.
+    // The sum of ten series needs only as much memory as one series.
     assert!(run(plan("sum(x_total)", with(Limits { points: 11, ..most })), 1).is_ok());
     let steps = Evaluation::new(&Query::parse("x").unwrap(), with(Limits { points: 10, ..most }));
     assert!(matches!(steps, Err(Error::Limit { what: "points", limit: 10, .. })));
-    // The limit on points also covers values that come from no series, the raw samples of ranges, and the labels that
-    // `count_values` builds.
+    // The limit on points in memory also counts values that are not read from a series, the raw samples of ranges, and
+    // the labels that `count_values` builds.
     for text in [
         "vector(time()) + vector(time())",
         "time() + time() + time()",

@@ -1,5 +1,5 @@
-//! Runs the corpus with each query split into parts. Splitting by series must never change the result. Splitting by
-//! steps must not change it if the query's steps are independent.
+//! Runs every test query in several parts, and compares the joined result with the normal one. Any query can be split
+//! by series. A query can be split by time only if its steps are independent.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 

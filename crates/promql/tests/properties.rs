@@ -116,7 +116,7 @@ load 30s
 
 #[test]
 fn equal_counts_of_values_are_sorted_by_their_labels() {
-    // A random order of three series would be right in one run of six.
+    // Repeat the query, because a random order of three series is right by chance in one of six runs.
     for _ in 0..20 {
         let answer = evaluate(&store(), r#"sort(count_values("v", b_bucket))"#, Params::instant(500_000), 3).unwrap();
         let Value::Vector(samples) = answer.value else { panic!("an instant query gave no vector") };

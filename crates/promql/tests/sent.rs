@@ -1,5 +1,5 @@
-//! Tests folds that are sent between nodes. Their chunks have a bounded size. The receiver rejects folds that do not
-//! match its query, and counts the others against its limits.
+//! Tests how nodes send each other the results of folds. The results travel in chunks of a bounded size. The receiver
+//! rejects results of another query, and counts the accepted ones against its limits.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
@@ -125,7 +125,7 @@ fn pieces_of_series_come_together() {
         // Encode both sets of folds again, to compare them bit by bit.
         let bytes = |evaluation: Evaluation, folds| evaluation.encode(folds).unwrap().collect::<Vec<_>>();
         let [mut ours, mut theirs] = [bytes(whole, own), bytes(asker, sent)];
-        // Ignore the end chunk, which holds the usage counts.
+        // Ignore the last chunk, which only says how many series and samples were read.
         assert!(ours.len() > 3 && ours.pop().is_some() && theirs.pop().is_some());
         assert!(ours == theirs, "{query}: another fold was read");
     }

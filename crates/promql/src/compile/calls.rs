@@ -172,8 +172,8 @@ impl Reference {
 }
 
 impl Compiler<'_> {
-    /// Returns the `@` time and offset at which `info()` reads info series. These are the modifiers of the selectors in
-    /// `expr` if they all agree. Otherwise info series are read at the time of each step.
+    /// Returns the `@` time and offset at which `info()` reads info series. If all selectors in `expr` have the same
+    /// `@` and offset, it uses those. Otherwise it reads at the time of each step.
     fn reference(&self, expr: &Expr) -> Result<(Option<i64>, i64), Error> {
         let (mut found, mut free) = (vec![], false);
         self.references(expr, &mut vec![], &mut found, &mut free)?;
@@ -182,8 +182,8 @@ impl Compiler<'_> {
         Ok(if uniform { (first.at, first.offset) } else { (None, 0) })
     }
 
-    /// Collects the evaluation times of an expression's selectors. Sets `free` if a vector subexpression, such as
-    /// `vector(1)`, has no selector.
+    /// Collects the times at which an expression's selectors are evaluated. Sets `free` if the expression includes a
+    /// vector that comes from no selector, such as `vector(1)`.
     fn references(
         &self,
         expr: &Expr,

@@ -152,7 +152,7 @@ impl Compiler<'_> {
         }
     }
 
-    /// Adds a leaf for a selector, and returns its index.
+    /// Adds a selector to the plan as a leaf node, and returns the index of that leaf.
     fn leaf(&mut self, selector: &Selector, span: Span, grid: Grid, read: Read, before: i64) -> Result<usize, Error> {
         let shift = self.shift(&selector.modifiers)?;
         let lookback = self.plan.params.lookback_ms;
@@ -190,8 +190,8 @@ impl Compiler<'_> {
             let node = self.vector(vector, grid)?;
             let kind = MapKind::Operator { op, scalar_left, return_bool };
             if op == BinaryOp::Default {
-                // If the vector has no series, `default` returns the scalar. A fold sees only some of the series, so it
-                // cannot detect that case.
+                // `vector default scalar` returns the scalar if the vector has no series at all. So it cannot be
+                // evaluated in a fold, which sees only some of the series.
                 return Ok(Node::Map { kind, params, keep_name: keep, span: expr.span, node: Box::new(node) });
             }
             return self.plan.map(kind, params, keep, expr.span, node, grid);
@@ -287,8 +287,8 @@ fn size(expr: &Expr) -> Option<u64> {
     known.then_some(parts)
 }
 
-/// Returns how far step alignment can shift the time range that the query reads. Each subquery can shift it by up to
-/// one of its own steps, so this is the sum of all subquery steps.
+/// Returns how much wider the time range that the query reads can be, because subqueries round their times to multiples
+/// of their step. This is the sum of the steps of all subqueries.
 fn slack(query: &Query, params: &Params) -> i64 {
     let mut slack: i64 = 0;
     query.expr().walk(&mut |expr| {

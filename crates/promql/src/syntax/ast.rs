@@ -159,7 +159,8 @@ impl Expr {
             Kind::Range { .. } | Kind::Subquery { .. } => Type::Matrix,
             Kind::Call { function, .. } => function.signature().returns,
             Kind::Binary { left, right, .. } => {
-                // Operator chains nest to the left, so checking the right side first is faster.
+                // In a chain such as `a + b + c`, the left operand holds most of the chain. So check the right one
+                // first.
                 if right.value_type() == Type::Scalar && left.value_type() == Type::Scalar {
                     Type::Scalar
                 } else {

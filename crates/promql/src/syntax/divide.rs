@@ -9,8 +9,7 @@ impl Query {
     /// Returns whether each step's result is independent of the other steps. False if the query uses its own start, end
     /// or length, sorts, or has an operation that looks at all steps at once.
     ///
-    /// If the query is split by steps, an error at one step still fails the whole query, because the part with that
-    /// step fails.
+    /// Splitting the time range does not hide errors. If any step fails, the whole query still fails.
     pub fn is_divisible(&self) -> bool {
         let mut divisible = true;
         self.expr().walk(&mut |expr| divisible &= is_local(expr));
@@ -31,7 +30,7 @@ fn is_local(expr: &Expr) -> bool {
             // A result is sorted only if it has a single step.
             Function::Sort | Function::SortDesc | Function::SortByLabel | Function::SortByLabelDesc => false,
             Function::HistogramQuantiles => args.iter().filter(|arg| arg.value_type() == Type::Scalar).all(is_constant),
-            // Relabelling may merge series that keep their metric name with series that drop it.
+            // Changing labels can merge two series. One of them may keep its metric name while the other loses it.
             Function::LabelReplace | Function::LabelJoin => {
                 !matches!(args.get(1).map(|to| &to.unwrapped().kind), Some(Kind::String(to)) if is_metadata(to))
             }
@@ -78,14 +77,14 @@ fn is_constant(expr: &Expr) -> bool {
     }
 }
 
-/// Returns whether a `by` clause lists the metric's name, type or unit. A group drops these labels if any of its series
-/// drops them at any step, so the steps can depend on each other.
+/// Returns whether a `by` clause lists the metric's name, type or unit. Functions such as `rate` remove these labels.
+/// If one series of a group loses them, the whole group loses them at every step.
 fn names_metrics(grouping: &Grouping) -> bool {
     !grouping.without && grouping.labels.iter().any(|label| is_metadata(label))
 }
 
-/// Whether an expression's series keep or drop their metric names in the final answer. If two series with equal labels
-/// occur at different steps, both keep or drop the name as the first one does.
+/// Says whether an expression's series keep their metric names in the final answer. Two series with equal labels become
+/// one series. The earlier of the two decides whether it keeps its name.
 #[derive(Clone, Copy, Default)]
 struct Names {
     /// Some series keep their name.
@@ -106,7 +105,7 @@ impl Names {
         self.kept && self.dropped
     }
 
-    /// Returns the state after a function that drops metric names.
+    /// Returns which series still have their names after a function that removes metric names, such as `rate`.
     fn lost(self) -> Self {
         if self.kept || self.dropped { Self::DROPPED } else { Self::default() }
     }

@@ -147,8 +147,8 @@ impl Duration {
         if seconds.abs() > MAX_SECONDS {
             return Err("duration is out of range".into());
         }
-        // A literal is a whole number of milliseconds apart from float error, so it is rounded. A result of arithmetic
-        // is truncated, as in Prometheus.
+        // Round a literal such as `1.1`, because floats cannot hold it exactly. Truncate the result of arithmetic, as
+        // Prometheus does.
         let ms = seconds * 1000.0;
         Ok(if matches!(self, Self::Literal(_)) { ms.round() } else { ms.trunc() } as i64)
     }

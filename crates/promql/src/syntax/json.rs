@@ -72,7 +72,8 @@ pub(super) fn to_json(expr: &Expr) -> Value {
     }
 }
 
-/// Adds the inner expression to a node. `json!` would copy the subtree, which is quadratic in a deep query.
+/// Adds the inner expression to a JSON object. The macro `json!` would copy it at every level, which is slow for a
+/// deeply nested query.
 fn around(mut node: Value, inner: &Expr) -> Value {
     node["expr"] = to_json(inner);
     node

@@ -14,7 +14,7 @@ pub const MAX_OPERATORS: usize = 5_000;
 /// The stack size that a thread needs to process any accepted query.
 pub const STACK_BYTES: usize = 32 << 20;
 
-/// Words that cannot name a metric where an expression begins.
+/// Keywords that are not allowed as a metric name at the start of an expression.
 const RESERVED: [&str; 6] = ["bool", "on", "ignoring", "group_left", "group_right", "atan2"];
 
 /// The keywords of the language.
@@ -287,7 +287,7 @@ impl<'a> Parser<'a> {
     fn sign(&mut self) -> Result<Expr, ParseError> {
         let token = self.take();
         let negative = token.text == "-";
-        // A sign binds as a multiplication does, so that -1 ^ 2 is -(1 ^ 2).
+        // A sign has the precedence of multiplication, so -1 ^ 2 is -(1 ^ 2).
         let inner = self.expr(BinaryOp::Mul.precedence())?;
         let span = token.span.to(inner.span);
         Ok(match inner.kind {

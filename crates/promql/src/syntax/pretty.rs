@@ -18,7 +18,8 @@ fn indent(level: usize) -> String {
 fn layout(expr: &Expr, level: usize) -> String {
     let pad = indent(level);
     let line = expr.to_string();
-    // Each level prints its whole subtree again. To bound that cost, the rest of a long chain stays on one line.
+    // Formatting prints each subexpression once per level above it, which is slow for a long chain of operators. So the
+    // rest of a long chain stays on one line.
     if line.len() <= WIDTH || level > super::MAX_DEPTH {
         return format!("{pad}{line}");
     }

@@ -32,7 +32,7 @@ impl Display for Duration {
             Self::Plus(inner) => write!(f, "+{inner}"),
             Self::Paren(inner) => write!(f, "({inner})"),
             Self::Arithmetic(op, a, b) => match &**b {
-                // A factor is printed as a number, not as a duration.
+                // In `5m * 2`, print the 2 as a number, not as a duration.
                 Self::Literal(factor) if !matches!(op, BinaryOp::Add | BinaryOp::Sub) => {
                     write!(f, "{a} {} {}", op.as_str(), bonghwa_timeseries::number::format(*factor))
                 }
@@ -68,7 +68,7 @@ impl Display for Modifiers {
     }
 }
 
-/// Prints milliseconds as whole seconds, and keeps the sign of values such as -0.5.
+/// Cut the milliseconds off, but keep the minus sign of a time such as -0.5 s.
 struct Sign(i64);
 
 impl Display for Sign {

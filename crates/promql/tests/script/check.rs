@@ -20,7 +20,7 @@ pub fn evaluate(store: &Store, text: &str, params: Params, threads: usize) -> Re
     evaluation.finish(folds)
 }
 
-/// Folds one thread's share of the series, for each selection.
+/// Folds one thread's part of the series, for each selection.
 pub fn fold(evaluation: &Evaluation, store: &Store, thread: usize, threads: usize) -> Result<Vec<Fold>, Error> {
     let mut folds = vec![];
     for (i, selection) in evaluation.selections().iter().enumerate() {
@@ -83,8 +83,8 @@ pub fn evaluate_sent(store: &Store, text: &str, params: Params, shares: usize) -
     Ok(whole.finish(folds)?)
 }
 
-/// Compares a query split by series over three evaluations with one evaluation that has three folds. Floats are
-/// compared by their bits.
+/// Checks that a query gives the same result on three nodes as on three threads of one node. Floats must be exactly
+/// equal.
 pub fn in_shares(store: &Store, text: &str, params: Params) -> Result<(), String> {
     let (whole, sent) = (evaluate(store, text, params.clone(), 3), evaluate_sent(store, text, params, 3));
     let (whole, sent) = match (whole, sent) {
@@ -305,17 +305,18 @@ pub fn in_parts(store: &Store, text: &str, params: Params, cuts: &[i64]) -> Resu
     for (at, from) in starts.iter().enumerate() {
         let to = starts.get(at + 1).map_or(last, |next| next - step);
         match evaluate(store, text, Params { start_ms: *from, end_ms: to, ..params.clone() }, 1) {
-            // Convert every second part to the form that the results cache stores, and back.
+            // Convert every second partial answer to the format of the results cache, and back.
             Ok(answer) if at % 2 == 0 => match Part::cut(&answer, step, *from, to) {
                 Some(part) => parts.push_part(&part, *from, to),
                 None => parts.push(answer),
             },
-            // The other parts are encoded as if they came from another node.
+            // Encode and decode the other partial answers, as if they came from another node.
             Ok(answer) => parts.push(sent(answer, (*from, to), step)?),
             Err(error) => failed = Some(error),
         }
     }
-    // Only the unsplit query evaluates subquery steps that fall between the windows of two parts.
+    // After the time range is split, a subquery may skip some of its steps. So an error at such a step occurs only in
+    // the unsplit query.
     let gaps = text.contains(':');
     let whole = match (whole, failed) {
         (Ok(whole), None) => whole,
@@ -358,7 +359,7 @@ fn sent(answer: Answer, steps: (i64, i64), step: i64) -> Result<Answer, String> 
     if same { Ok(after) } else { Err(format!("sent as {before:?}, and read as {after:?}")) }
 }
 
-/// Formats a matrix bit-exactly.
+/// Formats the result of a range query, with the exact bits of each float.
 fn shown(value: &Value) -> Vec<String> {
     let Value::Matrix(series) = value else { return vec![format!("{value:?}")] };
     let one = |one: &SeriesPoints| {

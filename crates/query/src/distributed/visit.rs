@@ -27,7 +27,7 @@ pub(crate) const QUERY: HeaderName = HeaderName::from_static("x-bonghwa-query");
 const LEFT: HeaderName = HeaderName::from_static("x-bonghwa-left-ms");
 /// The tenants whose rows the query may see.
 const TENANTS: HeaderName = HeaderName::from_static("x-bonghwa-tenants");
-/// The release of the calling querier.
+/// The software version of the querier that sends the task.
 const RELEASE: HeaderName = HeaderName::from_static("x-bonghwa-release");
 
 /// Plans are sent in DataFusion's own format, which is not stable across releases. So only queriers of the same release
