@@ -1,9 +1,9 @@
 //! Measures how fast one core decodes OTLP requests into columns.
 //!
-//! The payloads come from `performance.md`. Logs have about 181 B each, with 1,000 per request. Spans have about 211 B
-//! and 5 attributes each, with 8 per trace. Gauge points belong to 20k series. The baseline is prost, which only builds
-//! its message structs. The benchmark measures the thread's CPU time, so other processes on a busy machine have little
-//! effect.
+//! The payloads come from `performance.md`. Logs have about 181 B each, with 1,000 per request.
+//! Spans have about 211 B and 5 attributes each, with 8 per trace. Gauge points belong to 20k
+//! series. The baseline is prost, which only builds its message structs. The benchmark measures the
+//! thread's CPU time, so other processes on a busy machine have little effect.
 #![allow(clippy::expect_used, missing_docs)] // A benchmark: its functions are its documentation.
 
 use bonghwa_model::{Signal, codec};
@@ -13,7 +13,9 @@ use criterion::{Criterion, Throughput, black_box, criterion_group, criterion_mai
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
-use opentelemetry_proto::tonic::common::v1::{AnyValue, InstrumentationScope, KeyValue, any_value::Value};
+use opentelemetry_proto::tonic::common::v1::{
+    AnyValue, InstrumentationScope, KeyValue, any_value::Value,
+};
 use opentelemetry_proto::tonic::logs::v1::{LogRecord, ResourceLogs, ScopeLogs};
 use opentelemetry_proto::tonic::metrics::v1::{
     Gauge, Metric, NumberDataPoint, ResourceMetrics, ScopeMetrics, metric, number_data_point,
@@ -32,10 +34,15 @@ impl Measurement for CpuTime {
     type Value = u64;
 
     fn start(&self) -> u64 {
-        // The kernel updates the thread's CPU time when the scheduler runs, so yield before reading it.
+        // The kernel updates the thread's CPU time when the scheduler runs, so yield before reading
+        // it.
         std::thread::yield_now();
-        let stat = std::fs::read_to_string("/proc/thread-self/schedstat").expect("Linux counts a thread's time");
-        stat.split(' ').next().and_then(|n| n.parse().ok()).expect("the first number is nanoseconds")
+        let stat = std::fs::read_to_string("/proc/thread-self/schedstat")
+            .expect("Linux counts a thread's time");
+        stat.split(' ')
+            .next()
+            .and_then(|n| n.parse().ok())
+            .expect("the first number is nanoseconds")
     }
 
     fn end(&self, start: u64) -> u64 {
@@ -65,7 +72,10 @@ struct Numbers(u64);
 
 impl Numbers {
     fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        self.0 = self
+            .0
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
         self.0 ^ (self.0 >> 29)
     }
 
@@ -75,7 +85,11 @@ impl Numbers {
 }
 
 fn pair(key: &str, value: Value) -> KeyValue {
-    KeyValue { key: key.into(), value: Some(AnyValue { value: Some(value) }), ..Default::default() }
+    KeyValue {
+        key: key.into(),
+        value: Some(AnyValue { value: Some(value) }),
+        ..Default::default()
+    }
 }
 
 fn text(key: &str, value: impl Into<String>) -> KeyValue {
@@ -89,11 +103,18 @@ fn resource(service: &str) -> Option<Resource> {
         text("host.name", "node-7"),
         text("k8s.pod.name", format!("{service}-5d8f7c-x2x9z")),
     ];
-    Some(Resource { attributes, ..Default::default() })
+    Some(Resource {
+        attributes,
+        ..Default::default()
+    })
 }
 
 fn scope() -> Option<InstrumentationScope> {
-    Some(InstrumentationScope { name: "shop.instrumentation".into(), version: "1.4.2".into(), ..Default::default() })
+    Some(InstrumentationScope {
+        name: "shop.instrumentation".into(),
+        version: "1.4.2".into(),
+        ..Default::default()
+    })
 }
 
 fn logs() -> Vec<u8> {
@@ -121,8 +142,16 @@ fn logs() -> Vec<u8> {
             ..Default::default()
         })
         .collect();
-    let scope_logs = vec![ScopeLogs { scope: scope(), log_records, ..Default::default() }];
-    let resource_logs = vec![ResourceLogs { resource: resource("cart"), scope_logs, ..Default::default() }];
+    let scope_logs = vec![ScopeLogs {
+        scope: scope(),
+        log_records,
+        ..Default::default()
+    }];
+    let resource_logs = vec![ResourceLogs {
+        resource: resource("cart"),
+        scope_logs,
+        ..Default::default()
+    }];
     ExportLogsServiceRequest { resource_logs }.encode_to_vec()
 }
 
@@ -156,8 +185,16 @@ fn spans() -> Vec<u8> {
             });
         }
     }
-    let scope_spans = vec![ScopeSpans { scope: scope(), spans, ..Default::default() }];
-    let resource_spans = vec![ResourceSpans { resource: resource("cart"), scope_spans, ..Default::default() }];
+    let scope_spans = vec![ScopeSpans {
+        scope: scope(),
+        spans,
+        ..Default::default()
+    }];
+    let resource_spans = vec![ResourceSpans {
+        resource: resource("cart"),
+        scope_spans,
+        ..Default::default()
+    }];
     ExportTraceServiceRequest { resource_spans }.encode_to_vec()
 }
 
@@ -179,7 +216,9 @@ fn gauges(request: usize) -> Vec<u8> {
                         ],
                         time_unix_nano: START,
                         start_time_unix_nano: START - 60_000_000_000,
-                        value: Some(number_data_point::Value::AsDouble((n.next() % 10_000) as f64 / 8.0)),
+                        value: Some(number_data_point::Value::AsDouble(
+                            (n.next() % 10_000) as f64 / 8.0,
+                        )),
                         ..Default::default()
                     })
                     .collect(),
@@ -187,21 +226,34 @@ fn gauges(request: usize) -> Vec<u8> {
             ..Default::default()
         })
         .collect();
-    let scope_metrics = vec![ScopeMetrics { scope: scope(), metrics, ..Default::default() }];
-    let resource_metrics = vec![ResourceMetrics { resource: resource("cart"), scope_metrics, ..Default::default() }];
+    let scope_metrics = vec![ScopeMetrics {
+        scope: scope(),
+        metrics,
+        ..Default::default()
+    }];
+    let resource_metrics = vec![ResourceMetrics {
+        resource: resource("cart"),
+        scope_metrics,
+        ..Default::default()
+    }];
     ExportMetricsServiceRequest { resource_metrics }.encode_to_vec()
 }
 
 fn decoding(c: &mut Criterion<CpuTime>) {
-    let options = DecodeOptions { now_ns: START as i64 + 3_600_000_000_000, ..Default::default() };
+    let options = DecodeOptions {
+        now_ns: START as i64 + 3_600_000_000_000,
+        ..Default::default()
+    };
     let payloads = [
         (Signal::Logs, vec![logs()]),
         (Signal::Traces, vec![spans()]),
         (Signal::Metrics, (0..20).map(gauges).collect()),
     ];
     for (signal, requests) in payloads {
-        let decoded: Vec<_> =
-            requests.iter().map(|r| decode(signal, r, &options).expect("the payload is valid")).collect();
+        let decoded: Vec<_> = requests
+            .iter()
+            .map(|r| decode(signal, r, &options).expect("the payload is valid"))
+            .collect();
         let rows: usize = decoded.iter().map(|d| d.batch.rows()).sum();
         let bytes: usize = requests.iter().map(Vec::len).sum();
         assert!(decoded.iter().all(|d| d.rejected == 0));
@@ -220,9 +272,15 @@ fn decoding(c: &mut Criterion<CpuTime>) {
             b.iter(|| {
                 for request in &requests {
                     match signal {
-                        Signal::Logs => drop(black_box(ExportLogsServiceRequest::decode(&request[..]))),
-                        Signal::Traces => drop(black_box(ExportTraceServiceRequest::decode(&request[..]))),
-                        Signal::Metrics => drop(black_box(ExportMetricsServiceRequest::decode(&request[..]))),
+                        Signal::Logs => {
+                            drop(black_box(ExportLogsServiceRequest::decode(&request[..])))
+                        }
+                        Signal::Traces => {
+                            drop(black_box(ExportTraceServiceRequest::decode(&request[..])))
+                        }
+                        Signal::Metrics => {
+                            drop(black_box(ExportMetricsServiceRequest::decode(&request[..])))
+                        }
                     }
                 }
             })
@@ -241,7 +299,9 @@ fn decoding(c: &mut Criterion<CpuTime>) {
     let json = serde_json::to_vec(&request).expect("messages serialize");
     let mut group = c.benchmark_group("logs");
     group.throughput(Throughput::Bytes(json.len() as u64));
-    group.bench_function("decode JSON", |b| b.iter(|| decode_json(Signal::Logs, black_box(&json), &options)));
+    group.bench_function("decode JSON", |b| {
+        b.iter(|| decode_json(Signal::Logs, black_box(&json), &options))
+    });
     group.finish();
 }
 

@@ -1,4 +1,5 @@
-//! `bench alarms` measures the time from an error log to its chat message, and how many rules one core can evaluate.
+//! `bench alarms` measures the time from an error log to its chat message, and how many rules one
+//! core can evaluate.
 
 use std::time::{Duration, Instant};
 
@@ -20,33 +21,44 @@ pub async fn run(options: &Options) -> Result<()> {
     println!("{}", report::machine());
     process::pin_sender()?;
     let divisor = if options.quick { 20 } else { 1 };
-    let results = json!({ "latency": latency(200 / divisor).await?, "rules": rules(5000 / divisor).await? });
+    let results =
+        json!({ "latency": latency(200 / divisor).await?, "rules": rules(5000 / divisor).await? });
     println!("{results:#}");
     report::write(options, "alarms", &results)
 }
 
 async fn post(server: &Bonghwa, path: &str, body: &Value) -> Result<()> {
-    server.http().post(server.url(path)).json(body).send().await?.error_for_status()?;
+    server
+        .http()
+        .post(server.url(path))
+        .json(body)
+        .send()
+        .await?
+        .error_for_status()?;
     Ok(())
 }
 
-/// In each run, a new service logs its first error. Each service has its own chat, so that Telegram's rate limits delay
-/// no run.
+/// In each run, a new service logs its first error. Each service has its own chat, so that
+/// Telegram's rate limits delay no run.
 async fn latency(runs: usize) -> Result<Value> {
     let (chat, file) = (Provider::start().await?, tempfile::NamedTempFile::new()?);
     let route = |n| json!({ "match": { "service": n }, "receiver": n });
-    let receiver =
-        |n| json!({ "name": n, "telegram_configs": [{ "chat_id": n, "bot_token": TOKEN, "api_url": chat.url }] });
+    let receiver = |n| json!({ "name": n, "telegram_configs": [{ "chat_id": n, "bot_token": TOKEN, "api_url": chat.url }] });
     let route = json!({ "receiver": 1, "group_wait": "0s", "routes": Vec::from_iter((1..=runs).map(route)) });
     std::fs::write(
         &file,
-        json!({ "route": route, "receivers": Vec::from_iter((1..=runs).map(receiver)) }).to_string(),
+        json!({ "route": route, "receivers": Vec::from_iter((1..=runs).map(receiver)) })
+            .to_string(),
     )?;
-    let server =
-        Bonghwa::start_with(SERVER, &json!({ "ruler": { "alertmanager_config": file.path() } }).to_string()).await?;
+    let server = Bonghwa::start_with(
+        SERVER,
+        &json!({ "ruler": { "alertmanager_config": file.path() } }).to_string(),
+    )
+    .await?;
     let mut acked = Vec::new();
     for n in 1..=runs {
-        // The rule is evaluated once per second. This pause spreads the errors evenly over that second.
+        // The rule is evaluated once per second. This pause spreads the errors evenly over that
+        // second.
         tokio::time::sleep(Duration::from_millis(373)).await;
         let stream = json!({ "stream": { "service": n }, "values": [[Generator::now(), "ERROR the payment failed"]] });
         post(&server, "loki/api/v1/push", &json!({ "streams": [stream] })).await?;
@@ -54,13 +66,23 @@ async fn latency(runs: usize) -> Result<Value> {
     }
     let mut seconds = Vec::new();
     for (n, acked) in (1..).zip(acked) {
-        seconds.push((chat.gets("a message", |call| call.body["chat_id"] == n).await?.at - acked).as_secs_f64());
+        seconds.push(
+            (chat
+                .gets("a message", |call| call.body["chat_id"] == n)
+                .await?
+                .at
+                - acked)
+                .as_secs_f64(),
+        );
     }
     seconds.sort_by(f64::total_cmp);
-    Ok(json!({ "runs": runs, "p50_seconds": seconds[runs / 2], "p99_seconds": seconds[runs * 99 / 100] }))
+    Ok(
+        json!({ "runs": runs, "p50_seconds": seconds[runs / 2], "p99_seconds": seconds[runs * 99 / 100] }),
+    )
 }
 
-/// Runs groups of 50 rules for six intervals. Each series that they read gets one sample per interval.
+/// Runs groups of 50 rules for six intervals. Each series that they read gets one sample per
+/// interval.
 async fn rules(count: usize) -> Result<Value> {
     let server = Bonghwa::start(SERVER).await?;
     let groups = || (0..count).step_by(50).map(|first| first..first + 50);
@@ -75,14 +97,30 @@ async fn rules(count: usize) -> Result<Value> {
             let point = |pod| json!({ "timeUnixNano": Generator::now(), "asInt": round, "attributes": [{ "key": "pod", "value": { "intValue": pod } }] });
             let metric = |n| json!({ "name": format!("m{n}"), "gauge": { "dataPoints": Vec::from_iter((0..SERIES_PER_RULE).map(point)) } });
             let scope = json!({ "metrics": Vec::from_iter(group.map(metric)) });
-            post(&server, "v1/metrics", &json!({ "resourceMetrics": [{ "scopeMetrics": [scope] }] })).await?;
+            post(
+                &server,
+                "v1/metrics",
+                &json!({ "resourceMetrics": [{ "scopeMetrics": [scope] }] }),
+            )
+            .await?;
         }
         tokio::time::sleep_until(started + INTERVAL * round).await;
     }
-    let (usage, metrics) = (server.usage()?, server.http().get(server.url("metrics")).send().await?.text().await?);
+    let (usage, metrics) = (
+        server.usage()?,
+        server
+            .http()
+            .get(server.url("metrics"))
+            .send()
+            .await?
+            .text()
+            .await?,
+    );
     let outcome = |outcome| {
         let name = format!("bonghwa_ruler_evaluations_total{{outcome=\"{outcome}\"}} ");
-        metrics.lines().find_map(|line| line.strip_prefix(&name)?.parse::<u64>().ok())
+        metrics
+            .lines()
+            .find_map(|line| line.strip_prefix(&name)?.parse::<u64>().ok())
     };
     Ok(json!({
         "rules": count,

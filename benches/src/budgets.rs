@@ -1,4 +1,5 @@
-//! Performance budgets. Bonghwa should reach each aim (from `design/performance.md`), and must reach each floor.
+//! Performance budgets. Bonghwa should reach each aim (from `design/performance.md`), and must
+//! reach each floor.
 
 use bonghwa_testkit::Signal;
 use serde::Serialize;
@@ -36,7 +37,11 @@ pub fn ingest(signal: Signal) -> Budget {
         Signal::Traces => (300_000.0, 120_000.0),
         Signal::Metrics => (1_200_000.0, 400_000.0),
     };
-    Budget { aim, floor: Some(floor), better: Better::More }
+    Budget {
+        aim,
+        floor: Some(floor),
+        better: Better::More,
+    }
 }
 
 /// Bytes per item in flushed blocks, indexes included. The aims for spans and metrics are
@@ -47,10 +52,18 @@ pub fn storage(signal: Signal) -> Budget {
         Signal::Traces => (30.0, Some(55.0)),
         Signal::Metrics => (2.0, None),
     };
-    Budget { aim, floor, better: Better::Less }
+    Budget {
+        aim,
+        floor,
+        better: Better::Less,
+    }
 }
 
 /// The budget for the memory of an idle server that runs all roles, in MB.
 pub fn idle_memory() -> Budget {
-    Budget { aim: 100.0, floor: Some(150.0), better: Better::Less }
+    Budget {
+        aim: 100.0,
+        floor: Some(150.0),
+        better: Better::Less,
+    }
 }

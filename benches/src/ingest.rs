@@ -1,5 +1,5 @@
-//! `bench ingest` measures how many items and MB the server ingests per CPU-second. The measurement runs from the first
-//! request until all requests are acked and all data is written to blocks.
+//! `bench ingest` measures how many items and MB the server ingests per CPU-second. The measurement
+//! runs from the first request until all requests are acked and all data is written to blocks.
 
 use anyhow::Result;
 use bonghwa_benches::sets::{Dialects, Set};
@@ -51,12 +51,24 @@ struct Run {
 
 impl Run {
     fn between(before: Usage, after: Usage, wall: f64, repeated: u64) -> Run {
-        Run { cpu: (after.cpu - before.cpu).as_secs_f64(), wall, peak: after.peak, repeated }
+        Run {
+            cpu: (after.cpu - before.cpu).as_secs_f64(),
+            wall,
+            peak: after.peak,
+            repeated,
+        }
     }
 }
 
 impl Measured {
-    fn new(signal: Signal, system: String, durability: Durability, items: u64, bytes: u64, runs: &[Run]) -> Measured {
+    fn new(
+        signal: Signal,
+        system: String,
+        durability: Durability,
+        items: u64,
+        bytes: u64,
+        runs: &[Run],
+    ) -> Measured {
         let spread = |of: &dyn Fn(&Run) -> f64| Spread::of(runs.iter().map(of));
         Measured {
             signal: signal.table(),
@@ -79,8 +91,16 @@ impl Measured {
 /// Runs the measurements that the options select, prints the table and writes the JSON.
 pub async fn run(options: &Options) -> Result<()> {
     process::pin_sender()?;
-    let mut bench = Bench { runs: options.runs(5), measured: vec![], missing: vec![] };
-    println!("{}; server on core 0, sender on core 1; Bonghwa's settings: {}", report::machine(), report::settings());
+    let mut bench = Bench {
+        runs: options.runs(5),
+        measured: vec![],
+        missing: vec![],
+    };
+    println!(
+        "{}; server on core 0, sender on core 1; Bonghwa's settings: {}",
+        report::machine(),
+        report::settings()
+    );
     if options.wants(Signal::Logs) {
         bench.records(&options.logs(), !options.no_peers).await?;
     }
@@ -91,7 +111,11 @@ pub async fn run(options: &Options) -> Result<()> {
         bench.metrics(&options.metrics(), !options.no_peers).await?;
     }
     bench.print();
-    report::write(options, "ingest", &serde_json::json!({ "measured": bench.measured, "missing": bench.missing }))
+    report::write(
+        options,
+        "ingest",
+        &serde_json::json!({ "measured": bench.measured, "missing": bench.missing }),
+    )
 }
 
 struct Bench {
@@ -104,13 +128,18 @@ impl Bench {
     async fn records(&mut self, set: &Set, peers: bool) -> Result<()> {
         self.ours(set, Dialect::Otlp(set.signal)).await?;
         if peers && let Err(error) = self.clickhouse(set).await {
-            self.missing.push(format!("{} ({}): {error:#}", clickhouse::NAME, set.signal.table()));
+            self.missing.push(format!(
+                "{} ({}): {error:#}",
+                clickhouse::NAME,
+                set.signal.table()
+            ));
         }
         Ok(())
     }
 
     async fn metrics(&mut self, sets: &Dialects, peers: bool) -> Result<()> {
-        self.ours(&sets.otlp, Dialect::Otlp(Signal::Metrics)).await?;
+        self.ours(&sets.otlp, Dialect::Otlp(Signal::Metrics))
+            .await?;
         self.ours(&sets.remote_write, Dialect::RemoteWrite).await?;
         for kind in Kind::ALL.into_iter().filter(|_| peers) {
             if let Err(error) = self.metric_store(kind, &sets.remote_write).await {
@@ -130,7 +159,14 @@ impl Bench {
             runs.push(run);
         }
         let both = ours_once(set, dialect, BOTH).await?;
-        let mut measured = Measured::new(set.signal, bonghwa::NAME.into(), OURS, set.items(), set.bytes(), &runs);
+        let mut measured = Measured::new(
+            set.signal,
+            bonghwa::NAME.into(),
+            OURS,
+            set.items(),
+            set.bytes(),
+            &runs,
+        );
         measured.version = bonghwa::version()?;
         measured.both_cores = Some(set.items() as f64 / both.wall);
         match dialect {
@@ -152,7 +188,14 @@ impl Bench {
             runs.push(run);
         }
         let (name, durability) = (kind.name().to_owned(), kind.durability());
-        let mut measured = Measured::new(set.signal, name, durability, set.items(), set.bytes(), &runs);
+        let mut measured = Measured::new(
+            set.signal,
+            name,
+            durability,
+            set.items(),
+            set.bytes(),
+            &runs,
+        );
         measured.version = version;
         self.measured.push(measured);
         Ok(())
@@ -168,12 +211,24 @@ impl Bench {
             let mut runs = vec![];
             for n in 1..=self.runs {
                 let inserted = input.insert(schema, false, SERVER).await?;
-                let run = Run { cpu: inserted.cpu, wall: inserted.wall, peak: inserted.peak, repeated: 0 };
+                let run = Run {
+                    cpu: inserted.cpu,
+                    wall: inserted.wall,
+                    peak: inserted.peak,
+                    repeated: 0,
+                };
                 say(signal, &name, n, set.items(), &run);
                 runs.push(run);
             }
             let durability = clickhouse::DURABILITY;
-            let mut measured = Measured::new(set.signal, name, durability, set.items(), input.bytes, &runs);
+            let mut measured = Measured::new(
+                set.signal,
+                name,
+                durability,
+                set.items(),
+                input.bytes,
+                &runs,
+            );
             measured.version = version;
             self.measured.push(measured);
         }
@@ -197,10 +252,18 @@ impl Bench {
             ("an ack means", Left),
         ]);
         for measured in &self.measured {
-            let ours = self.measured.iter().find(|m| m.signal == measured.signal && m.budget.is_some());
-            let [budget, floor] =
-                measured.budget.map_or_else(Default::default, |b| report::against(&b, measured.rate.median, rate));
-            let unlike = if measured.durability.fsynced { "" } else { " *" };
+            let ours = self
+                .measured
+                .iter()
+                .find(|m| m.signal == measured.signal && m.budget.is_some());
+            let [budget, floor] = measured.budget.map_or_else(Default::default, |b| {
+                report::against(&b, measured.rate.median, rate)
+            });
+            let unlike = if measured.durability.fsynced {
+                ""
+            } else {
+                " *"
+            };
             let ratio = match ours {
                 Some(ours) if measured.budget.is_none() => {
                     format!("{:.2}{unlike}", ours.rate.median / measured.rate.median)
@@ -222,13 +285,25 @@ impl Bench {
                 measured.durability.what.to_owned(),
             ]);
         }
-        println!("\nIngest: median of {} runs, each on an empty directory, the final flush included\n", self.runs);
+        println!(
+            "\nIngest: median of {} runs, each on an empty directory, the final flush included\n",
+            self.runs
+        );
         println!("{}", table.render());
         println!("* unlike durability: read \"an ack means\" before the ratio.");
-        println!("MB are of a system's own input: OTLP protobuf, NDJSON, snappy-compressed remote write.");
+        println!(
+            "MB are of a system's own input: OTLP protobuf, NDJSON, snappy-compressed remote write."
+        );
         for measured in self.measured.iter().filter(|m| m.repeated > 0) {
-            let Measured { signal, system, repeated, .. } = measured;
-            println!("{system} asked for {repeated} requests of {signal} to be sent again: its memory was full.");
+            let Measured {
+                signal,
+                system,
+                repeated,
+                ..
+            } = measured;
+            println!(
+                "{system} asked for {repeated} requests of {signal} to be sent again: its memory was full."
+            );
         }
         for missing in &self.missing {
             println!("not measured: {missing}");
@@ -239,7 +314,12 @@ impl Bench {
 /// Returns the first tenth of the set's requests, for a warm-up run.
 fn warm_up(set: &Set) -> Set {
     let requests = set.requests[..set.requests.len().div_ceil(10)].to_vec();
-    Set { signal: set.signal, items_per_request: set.items_per_request, requests, lanes: set.lanes }
+    Set {
+        signal: set.signal,
+        items_per_request: set.items_per_request,
+        requests,
+        lanes: set.lanes,
+    }
 }
 
 async fn ours_once(set: &Set, dialect: Dialect, cores: &'static str) -> Result<Run> {
@@ -248,7 +328,12 @@ async fn ours_once(set: &Set, dialect: Dialect, cores: &'static str) -> Result<R
     let began = std::time::Instant::now();
     let replay = server.send(set, dialect).await?;
     server.flush().await?;
-    let run = Run::between(before, server.usage()?, began.elapsed().as_secs_f64(), replay.repeated);
+    let run = Run::between(
+        before,
+        server.usage()?,
+        began.elapsed().as_secs_f64(),
+        replay.repeated,
+    );
     server.check(set).await?;
     server.stop().await?;
     Ok(run)
@@ -260,7 +345,12 @@ async fn metric_store_once(kind: Kind, set: &Set) -> Result<Run> {
     let began = std::time::Instant::now();
     let replay = server.send(set).await?;
     server.flush().await?;
-    let run = Run::between(before, server.usage()?, began.elapsed().as_secs_f64(), replay.repeated);
+    let run = Run::between(
+        before,
+        server.usage()?,
+        began.elapsed().as_secs_f64(),
+        replay.repeated,
+    );
     server.check(std::slice::from_ref(set)).await?;
     server.stop().await?;
     Ok(run)
@@ -268,5 +358,8 @@ async fn metric_store_once(kind: Kind, set: &Set) -> Result<Run> {
 
 fn say(signal: &str, system: &str, n: usize, items: u64, run: &Run) {
     let rate = rate(items as f64 / run.cpu);
-    eprintln!("[{signal}] {system}, run {n}: {rate} items/CPU-s, {:.2} CPU-s in {:.2} s", run.cpu, run.wall);
+    eprintln!(
+        "[{signal}] {system}, run {n}: {rate} items/CPU-s, {:.2} CPU-s in {:.2} s",
+        run.cpu, run.wall
+    );
 }

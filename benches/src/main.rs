@@ -1,6 +1,6 @@
-//! `bench` measures Bonghwa's ingest rate per CPU-second, its storage size and its memory use. The same run measures
-//! comparable systems (peers). `cargo xtask bench` builds everything and starts this program. `benches/README.md`
-//! describes the method and the results.
+//! `bench` measures Bonghwa's ingest rate per CPU-second, its storage size and its memory use. The
+//! same run measures comparable systems (peers). `cargo xtask bench` builds everything and starts
+//! this program. `benches/README.md` describes the method and the results.
 
 // A benchmark reads the real clock and waits for real processes.
 #![allow(clippy::disallowed_methods)]
@@ -42,29 +42,34 @@ enum Command {
     Ingest(Options),
     /// Measures bytes per item after a flush, idle memory and peak memory
     Storage(Options),
-    /// Measures bytes, files and query times before and after a compaction, and the cost of the compaction
+    /// Measures bytes, files and query times before and after a compaction, and the cost of the
+    /// compaction
     Compaction(Options),
-    /// Measures samples per CPU-second, bytes per sample and memory per series, for 20,000, 200,000 and a million
-    /// series with churn. Then runs `queries`
+    /// Measures samples per CPU-second, bytes per sample and memory per series, for 20,000, 200,000
+    /// and a million series with churn. Then runs `queries`
     Metrics(Options),
     /// Measures the time of typical PromQL queries over 20,000 series
     Queries(Options),
-    /// Measures searches and counts over 20 million log lines, with cold and warm caches, and the delay of live tail
+    /// Measures searches and counts over 20 million log lines, with cold and warm caches, and the
+    /// delay of live tail
     Logs(Options),
-    /// Measures lookup by trace id, searches and metrics over 20 million spans, with cold and warm caches
+    /// Measures lookup by trace id, searches and metrics over 20 million spans, with cold and warm
+    /// caches
     Traces(Options),
-    /// Measures the time from an error log to its notification, and the cost of 5,000 rules on one core
+    /// Measures the time from an error log to its notification, and the cost of 5,000 rules on one
+    /// core
     Alarms(Options),
 }
 
 /// The command-line options that all benchmarks share.
 #[derive(clap::Args)]
 pub struct Options {
-    /// Use a twentieth of the items and one run. This is only for trying the benchmark: do not quote the results
+    /// Use a twentieth of the items and one run. This is only for trying the benchmark: do not
+    /// quote the results
     #[arg(long)]
     quick: bool,
-    /// Runs per server after a warm-up. The median is reported [default: 5; 1 for `storage`; 10 turns for `queries`; `logs`
-    /// and `traces` repeat each query for one second]
+    /// Runs per server after a warm-up. The median is reported [default: 5; 1 for `storage`; 10
+    /// turns for `queries`; `logs` and `traces` repeat each query for one second]
     #[arg(long)]
     runs: Option<usize>,
     /// Only this signal; may be repeated [default: all]
@@ -82,14 +87,17 @@ pub struct Options {
     /// Measure only Bonghwa
     #[arg(long)]
     no_peers: bool,
-    /// Where the machine-readable results go [default: bench-ingest.json or bench-storage.json in cargo's target directory]
+    /// Where the machine-readable results go [default: bench-ingest.json or bench-storage.json in
+    /// cargo's target directory]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }
 
 impl Options {
     fn runs(&self, usual: usize) -> usize {
-        self.runs.unwrap_or(if self.quick { 1 } else { usual }).max(1)
+        self.runs
+            .unwrap_or(if self.quick { 1 } else { usual })
+            .max(1)
     }
 
     fn wants(&self, signal: Signal) -> bool {
@@ -122,9 +130,12 @@ fn signal(text: &str) -> Result<Signal, String> {
 fn main() -> Result<()> {
     let cli = Cli::parse();
     // The runtime has one thread, so that the sender stays on the core that it is pinned to.
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
     runtime.block_on(async {
-        // On SIGINT or SIGTERM, the benchmark's future is dropped, which kills the servers that it started.
+        // On SIGINT or SIGTERM, the benchmark's future is dropped, which kills the servers that it
+        // started.
         tokio::select! {
             done = run(&cli.command) => done,
             signal = ended() => signal.and_then(|()| bail!("interrupted")),

@@ -1,5 +1,6 @@
-//! `bench metrics` measures the cost of many series with churn. Each server runs on one core and gets the same remote
-//! write requests. CPU time is measured after the flush, and again after the final compaction.
+//! `bench metrics` measures the cost of many series with churn. Each server runs on one core and
+//! gets the same remote write requests. CPU time is measured after the flush, and again after the
+//! final compaction.
 
 use anyhow::Result;
 use bonghwa_benches::sets::{self, Set};
@@ -20,7 +21,8 @@ const SCALES: [(usize, usize); 3] = [(20_000, 200), (200_000, 20), (1_000_000, 8
 #[derive(Serialize)]
 struct Measured {
     system: String,
-    /// The number of series that are active at the same time. With churn, the total is twice as high.
+    /// The number of series that are active at the same time. With churn, the total is twice as
+    /// high.
     series: usize,
     samples: u64,
     /// CPU seconds until all data was acked and flushed.
@@ -55,22 +57,36 @@ impl Measured {
 /// Measures, prints the table and writes the JSON.
 pub async fn run(options: &Options) -> Result<()> {
     process::pin_sender()?;
-    println!("{}; server on core 0, sender on core 1; Bonghwa's settings: {}", report::machine(), report::settings());
+    println!(
+        "{}; server on core 0, sender on core 1; Bonghwa's settings: {}",
+        report::machine(),
+        report::settings()
+    );
     let (mut measured, mut missing) = (Vec::new(), Vec::new());
-    let most = if options.quick { SCALES[0].0 } else { options.max_series };
+    let most = if options.quick {
+        SCALES[0].0
+    } else {
+        options.max_series
+    };
     for (series, steps) in SCALES.iter().filter(|(series, _)| *series <= most) {
         let set = sets::churning(*series, if options.quick { steps / 10 } else { *steps });
         measured.push(ours(&set, *series).await?);
         for kind in Kind::ALL.into_iter().filter(|_| !options.no_peers) {
             match peer(kind, &set, *series).await {
                 Ok(one) => measured.push(one),
-                Err(error) => missing.push(format!("{} with {series} series: {error:#}", kind.name())),
+                Err(error) => {
+                    missing.push(format!("{} with {series} series: {error:#}", kind.name()))
+                }
             }
         }
     }
     print(&measured, &missing);
     let queries = queries::measure(options).await?;
-    report::write(options, "metrics", &json!({ "measured": measured, "missing": missing, "queries": queries }))
+    report::write(
+        options,
+        "metrics",
+        &json!({ "measured": measured, "missing": missing, "queries": queries }),
+    )
 }
 
 async fn ours(set: &Set, series: usize) -> Result<Measured> {
@@ -85,7 +101,15 @@ async fn ours(set: &Set, series: usize) -> Result<Measured> {
     server.check(set).await?;
     server.stop().await?;
     let system = format!("{} {}", bonghwa::NAME, bonghwa::version()?);
-    Ok(Measured::new(system, set, series, [before, flushed, merged], wall, idle, stored))
+    Ok(Measured::new(
+        system,
+        set,
+        series,
+        [before, flushed, merged],
+        wall,
+        idle,
+        stored,
+    ))
 }
 
 async fn peer(kind: Kind, set: &Set, series: usize) -> Result<Measured> {
@@ -99,7 +123,15 @@ async fn peer(kind: Kind, set: &Set, series: usize) -> Result<Measured> {
     server.check(std::slice::from_ref(set)).await?;
     server.stop().await?;
     let system = format!("{} {}", kind.name(), kind.version()?);
-    Ok(Measured::new(system, set, series, [before, flushed, merged], wall, idle, stored))
+    Ok(Measured::new(
+        system,
+        set,
+        series,
+        [before, flushed, merged],
+        wall,
+        idle,
+        stored,
+    ))
 }
 
 impl Measured {
@@ -139,8 +171,14 @@ fn print(measured: &[Measured], missing: &[String]) {
         ("bytes/series", Right),
     ]);
     measured.iter().for_each(|one| table.row(one.row()));
-    println!("\nRemote write, each pod replaced once: one run, what is in memory written out at the end");
-    println!("Bytes per sample: compacted, with indexes. Bytes per series: peak memory minus idle memory\n");
+    println!(
+        "\nRemote write, each pod replaced once: one run, what is in memory written out at the end"
+    );
+    println!(
+        "Bytes per sample: compacted, with indexes. Bytes per series: peak memory minus idle memory\n"
+    );
     println!("{}", table.render());
-    missing.iter().for_each(|missing| println!("not measured: {missing}"));
+    missing
+        .iter()
+        .for_each(|missing| println!("not measured: {missing}"));
 }

@@ -26,10 +26,20 @@ const STOP: Duration = Duration::from_secs(60);
 /// Pins this process, the sender, to its core.
 pub fn pin_sender() -> Result<()> {
     let cores = std::thread::available_parallelism()?.get();
-    ensure!(cores >= 2, "the benchmark needs two cores: one for the server, one for the sender");
+    ensure!(
+        cores >= 2,
+        "the benchmark needs two cores: one for the server, one for the sender"
+    );
     let pid = std::process::id().to_string();
-    let output = Command::new("taskset").args(["-a", "-c", "-p", SENDER, &pid]).output().context("starting taskset")?;
-    ensure!(output.status.success(), "taskset: {}", String::from_utf8_lossy(&output.stderr));
+    let output = Command::new("taskset")
+        .args(["-a", "-c", "-p", SENDER, &pid])
+        .output()
+        .context("starting taskset")?;
+    ensure!(
+        output.status.success(),
+        "taskset: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     Ok(())
 }
 
@@ -65,7 +75,10 @@ pub struct Process {
 
 impl Process {
     pub fn start(program: Program) -> Result<Process> {
-        let log = OpenOptions::new().create(true).append(true).open(&program.log)?;
+        let log = OpenOptions::new()
+            .create(true)
+            .append(true)
+            .open(&program.log)?;
         // `taskset` replaces itself with the program, so the child's process id is the program's.
         let child = Command::new("taskset")
             .args(["-c", program.cores])
@@ -85,14 +98,24 @@ impl Process {
     pub fn usage(&self) -> Result<Usage> {
         let read = |file: &str| {
             let path = format!("/proc/{}/{file}", self.child.id());
-            std::fs::read_to_string(path).with_context(|| format!("{} does not run\n{}", self.program.name, self.log()))
+            std::fs::read_to_string(path)
+                .with_context(|| format!("{} does not run\n{}", self.program.name, self.log()))
         };
         let (memory, peak) = memory(&read("status")?)?;
-        Ok(Usage { cpu: cpu(&read("stat")?)?, memory, peak })
+        Ok(Usage {
+            cpu: cpu(&read("stat")?)?,
+            memory,
+            peak,
+        })
     }
 
     /// Polls `url` until it returns a success status.
-    pub async fn ready(&mut self, http: &reqwest::Client, url: &str, within: Duration) -> Result<()> {
+    pub async fn ready(
+        &mut self,
+        http: &reqwest::Client,
+        url: &str,
+        within: Duration,
+    ) -> Result<()> {
         let what = format!("{} becomes ready", self.program.name);
         let answer = wait::until(&what, within, || {
             let ended = self.child.try_wait();
@@ -116,7 +139,8 @@ impl Process {
         }
     }
 
-    /// Returns the resident memory once it is stable: five readings, one second apart, must be within 1 %.
+    /// Returns the resident memory once it is stable: five readings, one second apart, must be
+    /// within 1 %.
     pub async fn settled_memory(&self, within: Duration) -> Result<u64> {
         let mut seconds = tokio::time::interval(Duration::from_secs(1));
         let mut looks: Vec<u64> = vec![];
@@ -124,13 +148,18 @@ impl Process {
             seconds.tick().await;
             looks.push(self.usage()?.memory);
             if let Some(last) = looks.last_chunk::<5>() {
-                let (low, high) = last.iter().fold((u64::MAX, 0), |(low, high), m| (low.min(*m), high.max(*m)));
+                let (low, high) = last
+                    .iter()
+                    .fold((u64::MAX, 0), |(low, high), m| (low.min(*m), high.max(*m)));
                 if high - low <= high / 100 {
                     return Ok(high);
                 }
             }
         }
-        bail!("the memory of {} still moves after {within:?}: {looks:?}", self.program.name)
+        bail!(
+            "the memory of {} still moves after {within:?}: {looks:?}",
+            self.program.name
+        )
     }
 
     /// Waits for the process to exit by itself. Fails unless the exit status is success.
@@ -138,14 +167,24 @@ impl Process {
         let what = format!("{} ends", self.program.name);
         let status = wait::until(&what, within, || {
             let status = self.child.try_wait();
-            async move { status.map_err(|e| e.to_string())?.ok_or_else(|| "it still runs".to_owned()) }
+            async move {
+                status
+                    .map_err(|e| e.to_string())?
+                    .ok_or_else(|| "it still runs".to_owned())
+            }
         });
         let status = status.await.with_context(|| self.log())?;
-        ensure!(status.success(), "{} ended with {status}\n{}", self.program.name, self.log());
+        ensure!(
+            status.success(),
+            "{} ended with {status}\n{}",
+            self.program.name,
+            self.log()
+        );
         Ok(())
     }
 
-    /// Stops the process, evicts the files below `dir` from the page cache, and starts the program again.
+    /// Stops the process, evicts the files below `dir` from the page cache, and starts the program
+    /// again.
     pub async fn restart_cold(&mut self, dir: &Path) -> Result<()> {
         // The id of a process that has ended may belong to another process by now.
         if self.child.try_wait()?.is_none() {
@@ -169,20 +208,27 @@ impl Process {
     async fn terminate(&mut self) -> Result<()> {
         // The standard library can only send SIGKILL.
         let pid = self.child.id().to_string();
-        let sent = Command::new("sh").args(["-c", "kill -TERM \"$0\"", &pid]).status()?;
+        let sent = Command::new("sh")
+            .args(["-c", "kill -TERM \"$0\"", &pid])
+            .status()?;
         ensure!(sent.success(), "could not signal {}", self.program.name);
         let what = format!("{} ends after SIGTERM", self.program.name);
         let ended = wait::until(&what, STOP, || {
             let status = self.child.try_wait();
-            async move { status.map_err(|e| e.to_string())?.ok_or_else(|| "it still runs".to_owned()) }
+            async move {
+                status
+                    .map_err(|e| e.to_string())?
+                    .ok_or_else(|| "it still runs".to_owned())
+            }
         });
         ended.await.with_context(|| self.log()).map(drop)
     }
 
     /// Returns the last 30 lines of the process's output.
     fn log(&self) -> String {
-        let text =
-            std::fs::read(&self.program.log).map(|b| String::from_utf8_lossy(&b).into_owned()).unwrap_or_default();
+        let text = std::fs::read(&self.program.log)
+            .map(|b| String::from_utf8_lossy(&b).into_owned())
+            .unwrap_or_default();
         let lines: Vec<&str> = text.lines().collect();
         lines[lines.len().saturating_sub(30)..].join("\n")
     }
@@ -199,9 +245,15 @@ impl Drop for Process {
 /// User and system time from `/proc/PID/stat`.
 pub fn cpu(stat: &str) -> Result<Duration> {
     // The second field is the program's name in parentheses. It may contain any character.
-    let (_, fields) = stat.rsplit_once(')').context("/proc/PID/stat has no name")?;
+    let (_, fields) = stat
+        .rsplit_once(')')
+        .context("/proc/PID/stat has no name")?;
     let ticks = |nth: usize| -> Result<u32> {
-        Ok(fields.split_whitespace().nth(nth).context("/proc/PID/stat is short")?.parse()?)
+        Ok(fields
+            .split_whitespace()
+            .nth(nth)
+            .context("/proc/PID/stat is short")?
+            .parse()?)
     };
     Ok(TICK * (ticks(11)? + ticks(12)?))
 }
@@ -209,15 +261,25 @@ pub fn cpu(stat: &str) -> Result<Duration> {
 /// VmRSS and VmHWM from `/proc/PID/status`, in bytes.
 pub fn memory(status: &str) -> Result<(u64, u64)> {
     let field = |name: &str| -> Result<u64> {
-        let line = status.lines().find(|l| l.starts_with(name)).with_context(|| format!("no {name}"))?;
-        Ok(line.split_whitespace().nth(1).context("no number")?.parse::<u64>()? * 1024)
+        let line = status
+            .lines()
+            .find(|l| l.starts_with(name))
+            .with_context(|| format!("no {name}"))?;
+        Ok(line
+            .split_whitespace()
+            .nth(1)
+            .context("no number")?
+            .parse::<u64>()?
+            * 1024)
     };
     Ok((field("VmRSS:")?, field("VmHWM:")?))
 }
 
 /// A loopback port that nobody listens on.
 pub fn free_port() -> Result<u16> {
-    Ok(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port())
+    Ok(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?
+        .local_addr()?
+        .port())
 }
 
 /// Bytes of all files below a directory.
@@ -266,7 +328,10 @@ mod tests {
 
     #[test]
     fn memory_is_in_bytes() -> Result<()> {
-        assert_eq!(memory("Name:\tx\nVmHWM:\t  20 kB\nVmRSS:\t  10 kB\n")?, (10_240, 20_480));
+        assert_eq!(
+            memory("Name:\tx\nVmHWM:\t  20 kB\nVmRSS:\t  10 kB\n")?,
+            (10_240, 20_480)
+        );
         Ok(())
     }
 }

@@ -1,9 +1,10 @@
-//! `bench queries` measures the same PromQL queries on every server. The data is the metrics set, some histograms, and
-//! one month of a few series.
+//! `bench queries` measures the same PromQL queries on every server. The data is the metrics set,
+//! some histograms, and one month of a few series.
 //!
-//! All servers get the same remote write requests, so names and labels are identical. Each query runs once as a
-//! warm-up. Then the servers take turns, because the machine's speed changes from minute to minute. The result is the
-//! median time until the client has the whole body. The answers are compared, to detect a fast but wrong one.
+//! All servers get the same remote write requests, so names and labels are identical. Each query
+//! runs once as a warm-up. Then the servers take turns, because the machine's speed changes from
+//! minute to minute. The result is the median time until the client has the whole body. The answers
+//! are compared, to detect a fast but wrong one.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -24,12 +25,13 @@ use crate::report::{self, Align, Spread, Table};
 const START: i64 = 1_767_225_600;
 const STEP: i64 = 15;
 
-/// How long a server repeats a query in one turn. A short query needs many runs, because waking an idle core can take
-/// as long as the query.
+/// How long a server repeats a query in one turn. A short query needs many runs, because waking an
+/// idle core can take as long as the query.
 const TURN: Duration = Duration::from_millis(200);
 /// The number of turns per server, unless `--runs` is given.
 const TURNS: usize = 10;
-/// A turn is repeated if the other servers took more than this share of the core, for example to compact their data.
+/// A turn is repeated if the other servers took more than this share of the core, for example to
+/// compact their data.
 const MOST_FOR_OTHERS: f64 = 0.1;
 /// How long to wait for a turn that the other servers do not disturb.
 const PATIENCE: Duration = Duration::from_secs(600);
@@ -56,7 +58,11 @@ struct Shape {
 }
 
 const SHAPES: [Shape; 13] = [
-    Shape { name: "sum(rate) over 20k series", query: r#"sum(rate({__name__=~".+"}[5m]))"#, over: Over::Range },
+    Shape {
+        name: "sum(rate) over 20k series",
+        query: r#"sum(rate({__name__=~".+"}[5m]))"#,
+        over: Over::Range,
+    },
     Shape {
         name: "topk of sum by (pod) over 20k",
         query: r#"topk(5, sum by (k8s_pod_name) (rate({__name__=~".+"}[5m])))"#,
@@ -67,7 +73,11 @@ const SHAPES: [Shape; 13] = [
         query: "sum by (operation) (rate(http_requests[5m]))",
         over: Over::Range,
     },
-    Shape { name: "1k series as they are", query: "http_requests", over: Over::Range },
+    Shape {
+        name: "1k series as they are",
+        query: "http_requests",
+        over: Over::Range,
+    },
     Shape {
         name: "one series",
         query: r#"http_requests{k8s_pod_name=~".*-00000",operation="get"}"#,
@@ -88,8 +98,16 @@ const SHAPES: [Shape; 13] = [
         query: "sum by (operation) (rate(http_bytes[5m])) / sum by (operation) (rate(http_requests[5m]))",
         over: Over::Range,
     },
-    Shape { name: "regex over 20k", query: r#"count({k8s_pod_name=~".*[02468].*"})"#, over: Over::Instant },
-    Shape { name: "instant over 1k", query: "http_requests", over: Over::Instant },
+    Shape {
+        name: "regex over 20k",
+        query: r#"count({k8s_pod_name=~".*[02468].*"})"#,
+        over: Over::Instant,
+    },
+    Shape {
+        name: "instant over 1k",
+        query: "http_requests",
+        over: Over::Instant,
+    },
     Shape {
         name: "histogram_quantile over 1.2k",
         query: "histogram_quantile(0.99, sum by (le, operation) (rate(http_duration_seconds_bucket[5m])))",
@@ -139,10 +157,19 @@ pub async fn run(options: &Options) -> Result<()> {
 
 /// Measures and prints the table.
 pub async fn measure(options: &Options) -> Result<impl Serialize + use<>> {
-    println!("{}; Bonghwa's settings: {}", report::machine(), report::settings());
+    println!(
+        "{}; Bonghwa's settings: {}",
+        report::machine(),
+        report::settings()
+    );
     let steps = options.requests() / 5;
-    // Send the oldest set first, because Prometheus rejects samples that are much older than its newest one.
-    let sets = [sets::month(), options.metrics().remote_write, sets::histograms(steps)];
+    // Send the oldest set first, because Prometheus rejects samples that are much older than its
+    // newest one.
+    let sets = [
+        sets::month(),
+        options.metrics().remote_write,
+        sets::histograms(steps),
+    ];
     let steps = i64::try_from(steps)?;
     let server = Bonghwa::start_with(SERVER, if options.tail { NO_FLUSH } else { "" }).await?;
     for set in &sets {
@@ -152,7 +179,10 @@ pub async fn measure(options: &Options) -> Result<impl Serialize + use<>> {
         server.flush().await?;
         server.compact().await?;
     }
-    let mut servers = vec![(format!("{} {}", bonghwa::NAME, bonghwa::version()?), Server::Ours(server))];
+    let mut servers = vec![(
+        format!("{} {}", bonghwa::NAME, bonghwa::version()?),
+        Server::Ours(server),
+    )];
     let mut bench = Bench::default();
     for kind in Kind::ALL.into_iter().filter(|_| !options.no_peers) {
         match peer(kind, &sets).await {
@@ -160,8 +190,13 @@ pub async fn measure(options: &Options) -> Result<impl Serialize + use<>> {
             Err(error) => bench.missing.push(format!("{}: {error:#}", kind.name())),
         }
     }
-    for shape in SHAPES.iter().filter(|shape| shape.name.contains(&options.query)) {
-        bench.time(&servers, shape, steps, options.runs(TURNS)).await?;
+    for shape in SHAPES
+        .iter()
+        .filter(|shape| shape.name.contains(&options.query))
+    {
+        bench
+            .time(&servers, shape, steps, options.runs(TURNS))
+            .await?;
     }
     for (name, server) in servers {
         bench.systems.push(name);
@@ -179,25 +214,49 @@ async fn peer(kind: Kind, sets: &[Set]) -> Result<(String, Server)> {
     }
     server.flush().await?;
     server.check(sets).await?;
-    Ok((format!("{} {}", kind.name(), kind.version()?), Server::Peer(server)))
+    Ok((
+        format!("{} {}", kind.name(), kind.version()?),
+        Server::Peer(server),
+    ))
 }
 
 impl Bench {
     /// Times one query on all servers. Bonghwa must be the first server.
-    async fn time(&mut self, servers: &[(String, Server)], shape: &Shape, steps: i64, turns: usize) -> Result<()> {
-        let mut timed = Timed { query: shape.name, times: BTreeMap::new(), cpu: BTreeMap::new(), differ: Vec::new() };
+    async fn time(
+        &mut self,
+        servers: &[(String, Server)],
+        shape: &Shape,
+        steps: i64,
+        turns: usize,
+    ) -> Result<()> {
+        let mut timed = Timed {
+            query: shape.name,
+            times: BTreeMap::new(),
+            cpu: BTreeMap::new(),
+            differ: Vec::new(),
+        };
         let (mut ours, mut answering) = (None, Vec::new());
         for (name, server) in servers {
-            let answer = server.ask(shape, steps).await.and_then(|body| series(&body));
+            let answer = server
+                .ask(shape, steps)
+                .await
+                .and_then(|body| series(&body));
             match (answer, &ours) {
-                (Ok(answer), Some(ours)) => timed.differ.extend((!same(ours, &answer)).then(|| name.clone())),
+                (Ok(answer), Some(ours)) => timed
+                    .differ
+                    .extend((!same(ours, &answer)).then(|| name.clone())),
                 (answer, None) => {
                     let answer = answer.with_context(|| shape.query)?;
-                    ensure!(answer.as_array().is_some_and(|series| !series.is_empty()), "{}: no series", shape.query);
+                    ensure!(
+                        answer.as_array().is_some_and(|series| !series.is_empty()),
+                        "{}: no series",
+                        shape.query
+                    );
                     ours = Some(answer);
                 }
                 (Err(error), Some(_)) => {
-                    self.missing.push(format!("{name}, {}: {error:#}", shape.name));
+                    self.missing
+                        .push(format!("{name}, {}: {error:#}", shape.name));
                     continue;
                 }
             }
@@ -205,12 +264,19 @@ impl Bench {
         }
         for _ in 0..turns {
             for (name, server, turns) in &mut answering {
-                let others = servers.iter().filter(|(other, _)| other != *name).map(|(_, other)| other);
-                turns.take(server, &Vec::from_iter(others), shape, steps).await?;
+                let others = servers
+                    .iter()
+                    .filter(|(other, _)| other != *name)
+                    .map(|(_, other)| other);
+                turns
+                    .take(server, &Vec::from_iter(others), shape, steps)
+                    .await?;
             }
         }
         for (name, _, Turns { times, cpu }) in answering {
-            timed.cpu.insert(name.clone(), cpu * 1e3 / times.len() as f64);
+            timed
+                .cpu
+                .insert(name.clone(), cpu * 1e3 / times.len() as f64);
             timed.times.insert(name.clone(), Spread::of(times));
         }
         self.timed.push(timed);
@@ -227,17 +293,33 @@ impl Bench {
         for timed in &self.timed {
             let mut row = vec![timed.query.to_owned()];
             for system in &self.systems {
-                let differs = if timed.differ.contains(system) { " (another answer)" } else { "" };
-                let time = timed
-                    .times
-                    .get(system)
-                    .map(|t| format!("{:.1$}{differs}", t.median, if t.median < 10.0 { 2 } else { 1 }));
+                let differs = if timed.differ.contains(system) {
+                    " (another answer)"
+                } else {
+                    ""
+                };
+                let time = timed.times.get(system).map(|t| {
+                    format!(
+                        "{:.1$}{differs}",
+                        t.median,
+                        if t.median < 10.0 { 2 } else { 1 }
+                    )
+                });
                 row.push(time.unwrap_or_default());
-                row.push(timed.cpu.get(system).map(|cpu| format!("{cpu:.0}")).unwrap_or_default());
+                row.push(
+                    timed
+                        .cpu
+                        .get(system)
+                        .map(|cpu| format!("{cpu:.0}"))
+                        .unwrap_or_default(),
+                );
             }
             table.row(row);
         }
-        println!("\nPromQL over HTTP, and the server's CPU: milliseconds a query, median\n\n{}", table.render());
+        println!(
+            "\nPromQL over HTTP, and the server's CPU: milliseconds a query, median\n\n{}",
+            table.render()
+        );
         for missing in &self.missing {
             println!("not measured: {missing}");
         }
@@ -255,11 +337,18 @@ struct Turns {
 
 impl Turns {
     /// Adds a turn during which the other servers left the core free.
-    async fn take(&mut self, server: &Server, others: &[&Server], shape: &Shape, steps: i64) -> Result<()> {
+    async fn take(
+        &mut self,
+        server: &Server,
+        others: &[&Server],
+        shape: &Shape,
+        steps: i64,
+    ) -> Result<()> {
         let cpu_of_others = || others.iter().map(|other| other.cpu()).sum::<Result<f64>>();
         let first = Instant::now();
         while first.elapsed() < PATIENCE {
-            let (turn, cpu, of_others, mut times) = (Instant::now(), server.cpu()?, cpu_of_others()?, Vec::new());
+            let (turn, cpu, of_others, mut times) =
+                (Instant::now(), server.cpu()?, cpu_of_others()?, Vec::new());
             while turn.elapsed() < TURN {
                 let began = Instant::now();
                 server.ask(shape, steps).await?;
@@ -271,7 +360,10 @@ impl Turns {
                 return Ok(());
             }
         }
-        bail!("{}: the other servers are still busy after {PATIENCE:?}", shape.name)
+        bail!(
+            "{}: the other servers are still busy after {PATIENCE:?}",
+            shape.name
+        )
     }
 }
 
@@ -281,23 +373,38 @@ impl Server {
         let end = START + (steps - 1) * STEP;
         let times = |start: i64, end: i64, step: i64| {
             let times = [("start", start), ("end", end), ("step", step)];
-            ("api/v1/query_range", times.map(|(name, time)| (name, time.to_string())).to_vec())
+            (
+                "api/v1/query_range",
+                times.map(|(name, time)| (name, time.to_string())).to_vec(),
+            )
         };
         let (path, parameters) = match shape.over {
             Over::Instant => ("api/v1/query", vec![("time", end.to_string())]),
             Over::Range => times(START + 6 * STEP, end, STEP),
             Over::Month => times(START - sets::DAYS * 86_400, START, 3600),
         };
-        let parameters = parameters.into_iter().chain([("query", shape.query.to_owned()), ("nocache", "1".to_owned())]);
+        let parameters = parameters.into_iter().chain([
+            ("query", shape.query.to_owned()),
+            ("nocache", "1".to_owned()),
+        ]);
         let parameters: Vec<(&str, String)> = parameters.collect();
         let (http, url) = match self {
             Server::Ours(server) => (server.http(), server.url(path)),
             Server::Peer(server) => (server.http(), server.url(path)),
         };
         // Results caches are disabled on every server, so that the evaluation itself is measured.
-        let answer = http.get(url).query(&parameters).header("cache-control", "no-store").send().await?;
+        let answer = http
+            .get(url)
+            .query(&parameters)
+            .header("cache-control", "no-store")
+            .send()
+            .await?;
         let (status, body) = (answer.status(), answer.bytes().await?);
-        ensure!(status.is_success(), "{path} answers {status}: {}", String::from_utf8_lossy(&body));
+        ensure!(
+            status.is_success(),
+            "{path} answers {status}: {}",
+            String::from_utf8_lossy(&body)
+        );
         Ok(body)
     }
 
@@ -323,12 +430,17 @@ fn series(body: &[u8]) -> Result<Value> {
     Ok(serde_json::from_slice::<Value>(body)?["data"]["result"].take())
 }
 
-/// Returns whether two answers have the same series, with the same number of values. The values are not compared,
-/// because VictoriaMetrics and Prometheus extrapolate rates differently.
+/// Returns whether two answers have the same series, with the same number of values. The values are
+/// not compared, because VictoriaMetrics and Prometheus extrapolate rates differently.
 fn same(ours: &Value, theirs: &Value) -> bool {
     let shape = |answer: &Value| -> Vec<(String, usize)> {
         let series = answer.as_array().into_iter().flatten();
-        let one = |s: &Value| (s["metric"].to_string(), s["values"].as_array().map_or(0, Vec::len));
+        let one = |s: &Value| {
+            (
+                s["metric"].to_string(),
+                s["values"].as_array().map_or(0, Vec::len),
+            )
+        };
         let mut shape: Vec<_> = series.map(one).collect();
         shape.sort();
         shape

@@ -1,5 +1,5 @@
-//! A simple sender that replays encoded requests over a few connections. Each connection waits for a response before it
-//! sends its next request.
+//! A simple sender that replays encoded requests over a few connections. Each connection waits for
+//! a response before it sends its next request.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -42,7 +42,8 @@ pub enum Dialect {
 
 impl Dialect {
     fn headers(self) -> &'static [(header::HeaderName, &'static str)] {
-        const PROTOBUF: (header::HeaderName, &str) = (header::CONTENT_TYPE, "application/x-protobuf");
+        const PROTOBUF: (header::HeaderName, &str) =
+            (header::CONTENT_TYPE, "application/x-protobuf");
         match self {
             Dialect::Otlp(_) => &[PROTOBUF],
             Dialect::RemoteWrite => &[PROTOBUF, (header::CONTENT_ENCODING, "snappy")],
@@ -58,9 +59,14 @@ pub struct Replay {
 
 /// Sends all requests and waits for all acks.
 pub async fn replay(target: &Target, set: &Set) -> Result<Replay> {
-    let lanes = (0..set.lanes).map(|lane| send_lane(target, set.requests.iter().skip(lane).step_by(set.lanes)));
-    let repeated = tokio::time::timeout(DEADLINE, try_join_all(lanes)).await.context("the replay takes too long")??;
-    Ok(Replay { repeated: repeated.iter().sum() })
+    let lanes = (0..set.lanes)
+        .map(|lane| send_lane(target, set.requests.iter().skip(lane).step_by(set.lanes)));
+    let repeated = tokio::time::timeout(DEADLINE, try_join_all(lanes))
+        .await
+        .context("the replay takes too long")??;
+    Ok(Replay {
+        repeated: repeated.iter().sum(),
+    })
 }
 
 async fn send_lane(target: &Target, requests: impl Iterator<Item = &Bytes>) -> Result<u64> {
@@ -70,7 +76,8 @@ async fn send_lane(target: &Target, requests: impl Iterator<Item = &Bytes>) -> R
     let driver = tokio::spawn(driver);
     let mut repeated = 0;
     for body in requests {
-        // Every run sends the same bytes. A unique idempotency key keeps the server from dropping them as duplicates.
+        // Every run sends the same bytes. A unique idempotency key keeps the server from dropping
+        // them as duplicates.
         let name = REQUESTS.fetch_add(1, Ordering::Relaxed).to_string();
         while !send(&mut connection, target, body, &name).await? {
             repeated += 1;
@@ -83,19 +90,36 @@ async fn send_lane(target: &Target, requests: impl Iterator<Item = &Bytes>) -> R
 }
 
 /// Returns whether the request was acked. On `false`, the caller must retry it.
-async fn send(connection: &mut SendRequest<Full<Bytes>>, target: &Target, body: &Bytes, name: &str) -> Result<bool> {
-    let mut request = Request::post(target.path).header(header::HOST, "127.0.0.1").header("idempotency-key", name);
+async fn send(
+    connection: &mut SendRequest<Full<Bytes>>,
+    target: &Target,
+    body: &Bytes,
+    name: &str,
+) -> Result<bool> {
+    let mut request = Request::post(target.path)
+        .header(header::HOST, "127.0.0.1")
+        .header("idempotency-key", name);
     for (name, value) in target.dialect.headers() {
         request = request.header(name, *value);
     }
     connection.ready().await?;
-    let answer = connection.send_request(request.body(Full::new(body.clone()))?).await?;
+    let answer = connection
+        .send_request(request.body(Full::new(body.clone()))?)
+        .await?;
     let status = answer.status();
     let body = answer.into_body().collect().await?.to_bytes();
-    if matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE) {
+    if matches!(
+        status,
+        StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE
+    ) {
         return Ok(false);
     }
-    ensure!(status.is_success(), "{} answers {status}: {}", target.path, String::from_utf8_lossy(&body));
+    ensure!(
+        status.is_success(),
+        "{} answers {status}: {}",
+        target.path,
+        String::from_utf8_lossy(&body)
+    );
     if let Dialect::Otlp(signal) = target.dialect {
         match send::rejected(signal, &body)? {
             (0, _) => {}

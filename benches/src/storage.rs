@@ -1,5 +1,5 @@
-//! `bench storage` measures the bytes per item after a flush, in total and per column. It also measures idle and peak
-//! memory.
+//! `bench storage` measures the bytes per item after a flush, in total and per column. It also
+//! measures idle and peak memory.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -52,7 +52,11 @@ struct Bench {
 /// Runs the measurements that the options select, prints the tables and writes the JSON.
 pub async fn run(options: &Options) -> Result<()> {
     process::pin_sender()?;
-    println!("{}; Bonghwa's settings: {}", report::machine(), report::settings());
+    println!(
+        "{}; Bonghwa's settings: {}",
+        report::machine(),
+        report::settings()
+    );
     let runs = options.runs(1);
     let mut bench = Bench::default();
     let name = format!("{} {}", bonghwa::NAME, bonghwa::version()?);
@@ -62,15 +66,25 @@ pub async fn run(options: &Options) -> Result<()> {
         server.stop().await?;
         mb(idle)
     };
-    bench.memory.push(Memory { system: name, idle: Some(idle), peaks: BTreeMap::new() });
+    bench.memory.push(Memory {
+        system: name,
+        idle: Some(idle),
+        peaks: BTreeMap::new(),
+    });
     if options.wants(Signal::Logs) {
-        bench.records(&options.logs(), runs, !options.no_peers).await?;
+        bench
+            .records(&options.logs(), runs, !options.no_peers)
+            .await?;
     }
     if options.wants(Signal::Traces) {
-        bench.records(&options.spans(), runs, !options.no_peers).await?;
+        bench
+            .records(&options.spans(), runs, !options.no_peers)
+            .await?;
     }
     if options.wants(Signal::Metrics) {
-        bench.metrics(&options.metrics(), runs, !options.no_peers).await?;
+        bench
+            .metrics(&options.metrics(), runs, !options.no_peers)
+            .await?;
     }
     bench.print();
     report::write(options, "storage", &bench)
@@ -80,7 +94,11 @@ impl Bench {
     async fn records(&mut self, set: &Set, runs: usize, peers: bool) -> Result<()> {
         self.ours(set, runs).await?;
         if peers && let Err(error) = self.clickhouse(set).await {
-            self.missing.push(format!("{} ({}): {error:#}", clickhouse::NAME, set.signal.table()));
+            self.missing.push(format!(
+                "{} ({}): {error:#}",
+                clickhouse::NAME,
+                set.signal.table()
+            ));
         }
         Ok(())
     }
@@ -95,7 +113,8 @@ impl Bench {
         Ok(())
     }
 
-    /// Measures Bonghwa. The storage size comes from the last run, and peak memory is recorded in every run.
+    /// Measures Bonghwa. The storage size comes from the last run, and peak memory is recorded in
+    /// every run.
     async fn ours(&mut self, set: &Set, runs: usize) -> Result<()> {
         let mut peaks = vec![];
         for n in 1..=runs {
@@ -105,8 +124,12 @@ impl Bench {
             peaks.push(mb(server.usage()?.peak));
             server.check(set).await?;
             if n == runs {
-                let mut stored =
-                    Stored::new(set, bonghwa::NAME.into(), server.object_bytes()?, "flushed, not compacted");
+                let mut stored = Stored::new(
+                    set,
+                    bonghwa::NAME.into(),
+                    server.object_bytes()?,
+                    "flushed, not compacted",
+                );
                 stored.parts = parts(&server, set.items())?;
                 stored.budget = Some(budgets::storage(set.signal));
                 self.stored.push(stored);
@@ -131,8 +154,17 @@ impl Bench {
             Kind::Prometheus => "snapshot: the head as a block",
             Kind::VictoriaMetrics => "flushed, parts merged",
         };
-        self.stored.push(Stored::new(set, system.clone(), server.compacted_bytes().await?, state));
-        self.memory.push(Memory { system, idle: Some(idle), peaks: [("metrics", Spread::of([peak]))].into() });
+        self.stored.push(Stored::new(
+            set,
+            system.clone(),
+            server.compacted_bytes().await?,
+            state,
+        ));
+        self.memory.push(Memory {
+            system,
+            idle: Some(idle),
+            peaks: [("metrics", Spread::of([peak]))].into(),
+        });
         server.stop().await
     }
 
@@ -140,9 +172,22 @@ impl Bench {
         let input = clickhouse::Input::write(set)?;
         for schema in Schema::ALL {
             let inserted = input.insert(schema, true, SERVER).await?;
-            let system = format!("{}, {} schema {}", clickhouse::NAME, schema.name(), inserted.version);
-            let mut stored = Stored::new(set, system.clone(), inserted.bytes, "one part after OPTIMIZE FINAL");
-            stored.parts.insert("skip indexes".into(), inserted.index_bytes as f64 / set.items() as f64);
+            let system = format!(
+                "{}, {} schema {}",
+                clickhouse::NAME,
+                schema.name(),
+                inserted.version
+            );
+            let mut stored = Stored::new(
+                set,
+                system.clone(),
+                inserted.bytes,
+                "one part after OPTIMIZE FINAL",
+            );
+            stored.parts.insert(
+                "skip indexes".into(),
+                inserted.index_bytes as f64 / set.items() as f64,
+            );
             self.stored.push(stored);
             self.peak(system, set.signal, mb(inserted.peak));
         }
@@ -154,16 +199,34 @@ impl Bench {
         let peak = (signal.table(), Spread::of([peak]));
         match self.memory.iter_mut().find(|m| m.system == system) {
             Some(memory) => memory.peaks.extend([peak]),
-            None => self.memory.push(Memory { system, idle: None, peaks: [peak].into() }),
+            None => self.memory.push(Memory {
+                system,
+                idle: None,
+                peaks: [peak].into(),
+            }),
         }
     }
 
     fn print(&self) {
-        println!("\nStorage: bytes per item, indexes included\n\n{}", self.sizes().render());
-        for stored in self.stored.iter().filter(|s| s.budget.is_some() && !s.parts.is_empty()) {
-            println!("{}, bytes per item by column:\n\n{}", stored.signal, columns(&stored.parts).render());
+        println!(
+            "\nStorage: bytes per item, indexes included\n\n{}",
+            self.sizes().render()
+        );
+        for stored in self
+            .stored
+            .iter()
+            .filter(|s| s.budget.is_some() && !s.parts.is_empty())
+        {
+            println!(
+                "{}, bytes per item by column:\n\n{}",
+                stored.signal,
+                columns(&stored.parts).render()
+            );
         }
-        println!("Memory, MB; ClickHouse's is that of a Python process with it\n\n{}", self.memories().render());
+        println!(
+            "Memory, MB; ClickHouse's is that of a Python process with it\n\n{}",
+            self.memories().render()
+        );
         for missing in &self.missing {
             println!("not measured: {missing}");
         }
@@ -182,15 +245,23 @@ impl Bench {
             ("state", Left),
         ]);
         for stored in &self.stored {
-            let ours = self.stored.iter().find(|s| s.signal == stored.signal && s.budget.is_some());
+            let ours = self
+                .stored
+                .iter()
+                .find(|s| s.signal == stored.signal && s.budget.is_some());
             let ratio = match ours {
-                Some(ours) if stored.budget.is_none() => format!("{:.2}", ours.bytes_per_item / stored.bytes_per_item),
+                Some(ours) if stored.budget.is_none() => {
+                    format!("{:.2}", ours.bytes_per_item / stored.bytes_per_item)
+                }
                 _ => String::new(),
             };
-            let [budget, floor] = stored
-                .budget
-                .map_or_else(Default::default, |b| report::against(&b, stored.bytes_per_item, |v| v.to_string()));
-            let index = stored.parts.get("skip indexes").filter(|_| stored.budget.is_none());
+            let [budget, floor] = stored.budget.map_or_else(Default::default, |b| {
+                report::against(&b, stored.bytes_per_item, |v| v.to_string())
+            });
+            let index = stored
+                .parts
+                .get("skip indexes")
+                .filter(|_| stored.budget.is_none());
             table.row([
                 stored.signal.to_owned(),
                 stored.system.clone(),
@@ -217,12 +288,19 @@ impl Bench {
             ("floor, idle", Right),
         ]);
         for (nth, memory) in self.memory.iter().enumerate() {
-            let peak =
-                |signal| memory.peaks.get(signal).map_or_else(String::new, |p: &Spread| format!("{:.0}", p.median));
+            let peak = |signal| {
+                memory
+                    .peaks
+                    .get(signal)
+                    .map_or_else(String::new, |p: &Spread| format!("{:.0}", p.median))
+            };
             // The first entry is Bonghwa, and only it has a budget.
-            let [budget, floor] = memory.idle.filter(|_| nth == 0).map_or_else(Default::default, |idle| {
-                report::against(&budgets::idle_memory(), idle, |v| v.to_string())
-            });
+            let [budget, floor] = memory
+                .idle
+                .filter(|_| nth == 0)
+                .map_or_else(Default::default, |idle| {
+                    report::against(&budgets::idle_memory(), idle, |v| v.to_string())
+                });
             table.row([
                 memory.system.clone(),
                 memory.idle.map_or_else(String::new, |m| format!("{m:.0}")),
@@ -252,11 +330,13 @@ impl Stored {
     }
 }
 
-/// Builds a table of column sizes, largest first. Columns below 0.01 bytes per item are summed in one row.
+/// Builds a table of column sizes, largest first. Columns below 0.01 bytes per item are summed in
+/// one row.
 fn columns(parts: &BTreeMap<String, f64>) -> Table {
     const SHOWN: f64 = 0.01;
     let mut table = Table::new(&[("column", Align::Left), ("bytes", Align::Right)]);
-    let (mut shown, small): (Vec<_>, Vec<_>) = parts.iter().partition(|(_, bytes)| **bytes >= SHOWN);
+    let (mut shown, small): (Vec<_>, Vec<_>) =
+        parts.iter().partition(|(_, bytes)| **bytes >= SHOWN);
     shown.sort_by(|a, b| b.1.total_cmp(a.1));
     for (column, bytes) in shown {
         table.row([column.clone(), format!("{bytes:.2}")]);
@@ -284,12 +364,29 @@ struct Column {
 fn parts(server: &Bonghwa, items: u64) -> Result<BTreeMap<String, f64>> {
     let mut parts: BTreeMap<String, f64> = BTreeMap::new();
     for block in server.blocks()? {
-        let output = Command::new(tools::bonghwa()?).args(["block", "inspect"]).arg(&block).output()?;
-        ensure!(output.status.success(), "block inspect: {}", String::from_utf8_lossy(&output.stderr));
-        let block: Inspection = serde_json::from_slice(&output.stdout).context("what block inspect prints")?;
-        let columns = block.columns.into_iter().map(|c| (c.name, c.compressed_bytes));
-        let indexes = block.index_bytes.into_iter().map(|(kind, bytes)| (format!("index of {kind}"), bytes));
-        for (part, bytes) in columns.chain(indexes).chain([("footer and page index".into(), block.footer_bytes)]) {
+        let output = Command::new(tools::bonghwa()?)
+            .args(["block", "inspect"])
+            .arg(&block)
+            .output()?;
+        ensure!(
+            output.status.success(),
+            "block inspect: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+        let block: Inspection =
+            serde_json::from_slice(&output.stdout).context("what block inspect prints")?;
+        let columns = block
+            .columns
+            .into_iter()
+            .map(|c| (c.name, c.compressed_bytes));
+        let indexes = block
+            .index_bytes
+            .into_iter()
+            .map(|(kind, bytes)| (format!("index of {kind}"), bytes));
+        for (part, bytes) in columns
+            .chain(indexes)
+            .chain([("footer and page index".into(), block.footer_bytes)])
+        {
             *parts.entry(part).or_default() += bytes as f64 / items as f64;
         }
     }

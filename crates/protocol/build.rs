@@ -17,7 +17,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo:rerun-if-changed={root}");
     let descriptors = protox::compile(files, [root])?;
     // Operator settings also appear in files and request bodies, so they need serde.
-    let by_operators = "#[derive(serde::Serialize, serde::Deserialize)] #[serde(default, deny_unknown_fields)]";
+    let by_operators =
+        "#[derive(serde::Serialize, serde::Deserialize)] #[serde(default, deny_unknown_fields)]";
     tonic_prost_build::configure()
         .bytes(".")
         .type_attribute("bonghwa.v1.TenantRates", by_operators)

@@ -28,8 +28,20 @@ pub struct Caller {
 
 /// All test callers, with and without valid credentials.
 pub const CALLERS: &[Caller] = &[
-    Caller { name: "none", authorization: None, known: false, tenants: &[], rights: &[] },
-    Caller { name: "wrong token", authorization: Some("Bearer wrong"), known: false, tenants: &[], rights: &[] },
+    Caller {
+        name: "none",
+        authorization: None,
+        known: false,
+        tenants: &[],
+        rights: &[],
+    },
+    Caller {
+        name: "wrong token",
+        authorization: Some("Bearer wrong"),
+        known: false,
+        tenants: &[],
+        rights: &[],
+    },
     READER_A,
     WRITER_A,
     ADMIN,
@@ -56,8 +68,13 @@ pub const WRITER_A: Caller = Caller {
 };
 
 /// May use the admin endpoints, but may not read or write telemetry.
-pub const ADMIN: Caller =
-    Caller { name: "admin", authorization: Some("Bearer hush-admin"), known: true, tenants: &[], rights: &["admin"] };
+pub const ADMIN: Caller = Caller {
+    name: "admin",
+    authorization: Some("Bearer hush-admin"),
+    known: true,
+    tenants: &[],
+    rights: &["admin"],
+};
 
 /// May read tenants a and b.
 pub const READER_AB: Caller = Caller {
@@ -94,7 +111,10 @@ impl Caller {
     /// Returns the headers of a request from this caller for these tenants.
     pub fn headers<'a>(&self, tenants: Option<&'a str>) -> Vec<(&'static str, &'a str)> {
         let authorization = self.authorization.map(|value| ("authorization", value));
-        authorization.into_iter().chain(tenants.map(|tenants| ("x-scope-orgid", tenants))).collect()
+        authorization
+            .into_iter()
+            .chain(tenants.map(|tenants| ("x-scope-orgid", tenants)))
+            .collect()
     }
 }
 
@@ -111,41 +131,79 @@ impl Guarded {
         let dir = tempfile::Builder::new().prefix("bonghwa-test-").tempdir()?;
         let file = dir.path().join("auth.yaml");
         fs::write(&file, FILE)?;
-        let file = file.to_str().context("a temporary directory without a name")?;
-        let auth = [("BONGHWA_AUTH__ENABLED", "true"), ("BONGHWA_AUTH__FILE", file)];
-        Ok(Guarded { server: Server::start_with(Store::Local, &auth).await?, dir })
+        let file = file
+            .to_str()
+            .context("a temporary directory without a name")?;
+        let auth = [
+            ("BONGHWA_AUTH__ENABLED", "true"),
+            ("BONGHWA_AUTH__FILE", file),
+        ];
+        Ok(Guarded {
+            server: Server::start_with(Store::Local, &auth).await?,
+            dir,
+        })
     }
 
     /// Replaces the auth file atomically with this text.
     pub fn rewrite(&self, text: &str) -> Result<()> {
-        let (new, file) = (self.dir.path().join("auth.yaml.new"), self.dir.path().join("auth.yaml"));
+        let (new, file) = (
+            self.dir.path().join("auth.yaml.new"),
+            self.dir.path().join("auth.yaml"),
+        );
         fs::write(&new, text)?;
         Ok(fs::rename(new, file)?)
     }
 
     /// Builds a request from a caller to the API port, for these tenants.
-    pub fn request(&self, caller: &Caller, tenants: Option<&str>, method: Method, path: &str) -> RequestBuilder {
-        with_headers(self.server.http().request(method, self.server.url(path)), &caller.headers(tenants))
+    pub fn request(
+        &self,
+        caller: &Caller,
+        tenants: Option<&str>,
+        method: Method,
+        path: &str,
+    ) -> RequestBuilder {
+        with_headers(
+            self.server.http().request(method, self.server.url(path)),
+            &caller.headers(tenants),
+        )
     }
 
     /// Sends a SQL query as this caller, and returns the response.
-    pub async fn sql(&self, caller: &Caller, tenants: Option<&str>, query: &str) -> Result<Response> {
+    pub async fn sql(
+        &self,
+        caller: &Caller,
+        tenants: Option<&str>,
+        query: &str,
+    ) -> Result<Response> {
         let request = self.request(caller, tenants, Method::POST, "/api/v1/sql");
         Ok(request.json(&json!({ "query": query })).send().await?)
     }
 
     /// Returns the rows of a SQL query, which must succeed.
-    pub async fn rows(&self, caller: &Caller, tenants: Option<&str>, query: &str) -> Result<Vec<Value>> {
+    pub async fn rows(
+        &self,
+        caller: &Caller,
+        tenants: Option<&str>,
+        query: &str,
+    ) -> Result<Vec<Value>> {
         let answer = self.sql(caller, tenants, query).await?;
-        ensure!(answer.status() == 200, "{} as {tenants:?}: {query}: {}", caller.name, answer.text().await?);
+        ensure!(
+            answer.status() == 200,
+            "{} as {tenants:?}: {query}: {}",
+            caller.name,
+            answer.text().await?
+        );
         Ok(answer.json().await?)
     }
 
-    /// Writes a log record and a span with the text `of-TENANT`. Both have an attribute that only this tenant has.
+    /// Writes a log record and a span with the text `of-TENANT`. Both have an attribute that only
+    /// this tenant has.
     pub async fn write(&self, tenant: &str, trace_id: &str) -> Result<()> {
         let text = format!("of-{tenant}");
-        let resource = json!({ "attributes": [{ "key": "service.name", "value": { "stringValue": text } }] });
-        let attributes = json!([{ "key": format!("key-{text}"), "value": { "stringValue": text } }]);
+        let resource =
+            json!({ "attributes": [{ "key": "service.name", "value": { "stringValue": text } }] });
+        let attributes =
+            json!([{ "key": format!("key-{text}"), "value": { "stringValue": text } }]);
         let time = "1767225600000000000";
         let log = json!({ "timeUnixNano": time, "body": { "stringValue": text }, "attributes": attributes });
         let span = json!({ "traceId": trace_id, "spanId": "00000000000000a1", "name": text, "kind": 2,
@@ -155,22 +213,37 @@ impl Guarded {
         for (path, body) in [("/v1/logs", logs), ("/v1/traces", spans)] {
             // With a new idempotency key, the server does not drop a repeated body as a duplicate.
             let name = WRITES.fetch_add(1, Ordering::Relaxed).to_string();
-            let request = self.request(&ALL, Some(tenant), Method::POST, path).header("idempotency-key", name);
+            let request = self
+                .request(&ALL, Some(tenant), Method::POST, path)
+                .header("idempotency-key", name);
             let answer = request.json(&body).send().await?;
-            ensure!(answer.status() == 200, "writing {path} of {tenant}: {}", answer.text().await?);
+            ensure!(
+                answer.status() == 200,
+                "writing {path} of {tenant}: {}",
+                answer.text().await?
+            );
         }
         Ok(())
     }
 
     /// Writes everything that is in memory to blocks.
     pub async fn flush(&self) -> Result<()> {
-        let answer = self.request(&ADMIN, None, Method::POST, "/admin/flush").send().await?;
-        ensure!(answer.status() == 200, "POST /admin/flush: {}", answer.text().await?);
+        let answer = self
+            .request(&ADMIN, None, Method::POST, "/admin/flush")
+            .send()
+            .await?;
+        ensure!(
+            answer.status() == 200,
+            "POST /admin/flush: {}",
+            answer.text().await?
+        );
         Ok(())
     }
 }
 
 /// Adds these headers to a request. A name that is listed twice is sent twice.
 pub fn with_headers(request: RequestBuilder, headers: &[(&str, &str)]) -> RequestBuilder {
-    headers.iter().fold(request, |request, (name, value)| request.header(*name, *value))
+    headers.iter().fold(request, |request, (name, value)| {
+        request.header(*name, *value)
+    })
 }

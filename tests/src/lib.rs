@@ -1,4 +1,5 @@
-//! Shared helpers for the end-to-end tests. The tests are in `tests/tests`, with one file for each subject.
+//! Shared helpers for the end-to-end tests. The tests are in `tests/tests`, with one file for each
+//! subject.
 
 pub mod callers;
 pub mod nodes;
@@ -16,12 +17,25 @@ use bonghwa_testkit::{S3, Server, Store, tools};
 /// Runs a script from `tests/python`, waits until it exits, and prints its output.
 pub async fn python(script: &str, args: Vec<OsString>, env: Vec<(String, String)>) -> Result<()> {
     let mut command = Command::new(tools::python()?);
-    command.arg(tools::tests_dir().join("python").join(script)).args(args).envs(env);
+    command
+        .arg(tools::tests_dir().join("python").join(script))
+        .args(args)
+        .envs(env);
     // Without this variable, Python would write bytecode files into the source tree.
-    command.env("PYTHONDONTWRITEBYTECODE", "1").stdin(Stdio::null());
-    let output = tokio::task::spawn_blocking(move || command.output()).await?.context("starting Python")?;
-    let text = [output.stdout, output.stderr].map(|b| String::from_utf8_lossy(&b).into_owned()).concat();
-    ensure!(output.status.success(), "{script} ended with {}:\n{text}", output.status);
+    command
+        .env("PYTHONDONTWRITEBYTECODE", "1")
+        .stdin(Stdio::null());
+    let output = tokio::task::spawn_blocking(move || command.output())
+        .await?
+        .context("starting Python")?;
+    let text = [output.stdout, output.stderr]
+        .map(|b| String::from_utf8_lossy(&b).into_owned())
+        .concat();
+    ensure!(
+        output.status.success(),
+        "{script} ended with {}:\n{text}",
+        output.status
+    );
     print!("{text}");
     Ok(())
 }

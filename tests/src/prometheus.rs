@@ -1,4 +1,5 @@
-//! Shared helpers for tests of the Prometheus API. They send samples by remote write and run queries.
+//! Shared helpers for tests of the Prometheus API. They send samples by remote write and run
+//! queries.
 
 use std::time::Duration;
 
@@ -26,9 +27,22 @@ pub fn snappy(message: &[u8]) -> Result<Vec<u8>> {
 }
 
 /// Sends series by remote write 1.0. Returns the status and the body of the response.
-pub async fn write(server: &Server, tenant: Option<&str>, timeseries: Vec<Series>) -> Result<(u16, String)> {
-    let body = snappy(&WriteRequest { timeseries, metadata: vec![] }.encode_to_vec())?;
-    let mut request = server.http().post(server.url("/api/v1/write")).header("content-encoding", "snappy");
+pub async fn write(
+    server: &Server,
+    tenant: Option<&str>,
+    timeseries: Vec<Series>,
+) -> Result<(u16, String)> {
+    let body = snappy(
+        &WriteRequest {
+            timeseries,
+            metadata: vec![],
+        }
+        .encode_to_vec(),
+    )?;
+    let mut request = server
+        .http()
+        .post(server.url("/api/v1/write"))
+        .header("content-encoding", "snappy");
     request = request.header("content-type", "application/x-protobuf");
     if let Some(tenant) = tenant {
         request = request.header("x-scope-orgid", tenant);
@@ -46,17 +60,28 @@ pub async fn store(server: &Server, timeseries: Vec<Series>) -> Result<()> {
 
 /// Sends a GET request. Returns the status and the JSON body of the response.
 pub async fn ask(server: &Server, path: &str, parameters: &[(&str, &str)]) -> Result<(u16, Value)> {
-    let answer = server.http().get(server.url(path)).query(parameters).send().await?;
+    let answer = server
+        .http()
+        .get(server.url(path))
+        .query(parameters)
+        .send()
+        .await?;
     let status = answer.status().as_u16();
     let text = answer.text().await?;
-    Ok((status, serde_json::from_str(&text).with_context(|| format!("{path} answers {status}: {text}"))?))
+    Ok((
+        status,
+        serde_json::from_str(&text).with_context(|| format!("{path} answers {status}: {text}"))?,
+    ))
 }
 
 /// The result of an instant query.
 pub async fn instant(server: &Server, query: &str) -> Result<Vec<Value>> {
     let (status, answer) = ask(server, "/api/v1/query", &[("query", query)]).await?;
     ensure!(status == 200, "{query}: {answer}");
-    Ok(answer["data"]["result"].as_array().cloned().unwrap_or_default())
+    Ok(answer["data"]["result"]
+        .as_array()
+        .cloned()
+        .unwrap_or_default())
 }
 
 /// Returns the single value of an instant query, or `None` if the result is empty.
@@ -64,16 +89,22 @@ pub async fn number(server: &Server, query: &str) -> Result<Option<f64>> {
     let found = instant(server, query).await?;
     ensure!(found.len() <= 1, "{query}: {found:?}");
     let value = found.first().and_then(|one| one["value"][1].as_str());
-    value.map(|value| value.parse().context("a value")).transpose()
+    value
+        .map(|value| value.parse().context("a value"))
+        .transpose()
 }
 
 /// Waits until the value of a query is between `least` and `most`, inclusive.
 pub async fn becomes(server: &Server, query: &str, (least, most): (f64, f64)) -> Result<()> {
-    wait::until(&format!("{query} is from {least} to {most}"), DEADLINE, || async {
-        match number(server, query).await {
-            Ok(Some(value)) if (least..=most).contains(&value) => Ok(()),
-            other => Err(format!("{other:?}")),
-        }
-    })
+    wait::until(
+        &format!("{query} is from {least} to {most}"),
+        DEADLINE,
+        || async {
+            match number(server, query).await {
+                Ok(Some(value)) if (least..=most).contains(&value) => Ok(()),
+                other => Err(format!("{other:?}")),
+            }
+        },
+    )
     .await
 }

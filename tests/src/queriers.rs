@@ -1,4 +1,5 @@
-//! A cluster on one object store. One node receives and stores telemetry, and several queriers share the queries.
+//! A cluster on one object store. One node receives and stores telemetry, and several queriers
+//! share the queries.
 
 use anyhow::{Context, Result};
 use bonghwa_testkit::{Server, Store};
@@ -27,8 +28,15 @@ impl Queriers {
             ],
         )
         .await?;
-        let queriers = [querier(&store, &rest, "one", env).await?, querier(&store, &rest, "two", env).await?];
-        Ok(Queriers { rest, queriers, store })
+        let queriers = [
+            querier(&store, &rest, "one", env).await?,
+            querier(&store, &rest, "two", env).await?,
+        ];
+        Ok(Queriers {
+            rest,
+            queriers,
+            store,
+        })
     }
 
     /// Starts one more querier.
@@ -39,14 +47,29 @@ impl Queriers {
 
 async fn querier(store: &Store, rest: &Server, name: &str, env: &[(&str, &str)]) -> Result<Server> {
     let join = rest.grpc();
-    let mut all = vec![("BONGHWA_TARGET", "querier"), ("BONGHWA_NODE_NAME", name), ("BONGHWA_JOIN", join.as_str())];
+    let mut all = vec![
+        ("BONGHWA_TARGET", "querier"),
+        ("BONGHWA_NODE_NAME", name),
+        ("BONGHWA_JOIN", join.as_str()),
+    ];
     all.extend_from_slice(env);
     Server::start_with(store.clone(), &all).await
 }
 
-/// Returns the value of a metric. `name` must include the labels, exactly as `/metrics` prints them.
+/// Returns the value of a metric. `name` must include the labels, exactly as `/metrics` prints
+/// them.
 pub async fn metric(server: &Server, name: &str) -> Result<u64> {
-    let text = server.http().get(server.url("/metrics")).send().await?.text().await?;
-    let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-    Ok(value.with_context(|| format!("/metrics has no {name}"))?.parse()?)
+    let text = server
+        .http()
+        .get(server.url("/metrics"))
+        .send()
+        .await?
+        .text()
+        .await?;
+    let value = text
+        .lines()
+        .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+    Ok(value
+        .with_context(|| format!("/metrics has no {name}"))?
+        .parse()?)
 }

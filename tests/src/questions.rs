@@ -25,9 +25,13 @@ pub struct Question {
 impl Data {
     /// Creates an empty data set.
     pub fn new(seed: u64) -> Self {
-        // The records are an hour old, so a flush has no reason to wait for more records of that time.
+        // The records are an hour old, so a flush has no reason to wait for more records of that
+        // time.
         let base_time = Generator::now() - 3_600_000_000_000;
-        Data { generator: Generator::new(seed, 0, base_time), records: Default::default() }
+        Data {
+            generator: Generator::new(seed, 0, base_time),
+            records: Default::default(),
+        }
     }
 
     /// Sends more records of each signal. The server must ack all of them.
@@ -49,7 +53,11 @@ impl Data {
     pub fn questions(&self) -> Vec<Question> {
         let [logs, metrics, spans] = &self.records;
         let mut questions = vec![];
-        for (signal, records) in [(Signal::Logs, logs), (Signal::Traces, spans), (Signal::Metrics, metrics)] {
+        for (signal, records) in [
+            (Signal::Logs, logs),
+            (Signal::Traces, spans),
+            (Signal::Metrics, metrics),
+        ] {
             questions.extend(about_all(signal, records));
         }
         for (table, records) in [("logs", logs), ("spans", spans)] {
@@ -67,7 +75,10 @@ fn question(query: impl Into<String>, answer: Value) -> Question {
         Value::Array(rows) => rows,
         row => vec![row],
     };
-    Question { query: query.into(), answer }
+    Question {
+        query: query.into(),
+        answer,
+    }
 }
 
 fn about_all(signal: Signal, records: &[Record]) -> Vec<Question> {
@@ -81,9 +92,14 @@ fn about_all(signal: Signal, records: &[Record]) -> Vec<Question> {
         .map(|(i, name)| json!({ "route": name, "n": count(records, |r| r.route == i) }))
         .collect();
     vec![
-        question(format!("SELECT count(*) AS n FROM {table} WHERE {sent}"), json!({ "n": records.len() })),
         question(
-            format!("SELECT service_name, count(*) AS n FROM {table} WHERE {sent} GROUP BY 1 ORDER BY 1"),
+            format!("SELECT count(*) AS n FROM {table} WHERE {sent}"),
+            json!({ "n": records.len() }),
+        ),
+        question(
+            format!(
+                "SELECT service_name, count(*) AS n FROM {table} WHERE {sent} GROUP BY 1 ORDER BY 1"
+            ),
             Value::Array(services),
         ),
         question(
@@ -93,11 +109,15 @@ fn about_all(signal: Signal, records: &[Record]) -> Vec<Question> {
             Value::Array(routes),
         ),
         question(
-            format!("SELECT count(*) AS n FROM {table} WHERE service_name = 'payment' AND \"http.route\" = '/cart'"),
+            format!(
+                "SELECT count(*) AS n FROM {table} WHERE service_name = 'payment' AND \"http.route\" = '/cart'"
+            ),
             json!({ "n": count(records, |r| SERVICES[r.service] == "payment" && ROUTES[r.route] == "/cart") }),
         ),
         question(
-            format!("SELECT count(*) AS n FROM {table} WHERE resource['k8s.pod.name'] = 'checkout-7d9f' AND {sent}"),
+            format!(
+                "SELECT count(*) AS n FROM {table} WHERE resource['k8s.pod.name'] = 'checkout-7d9f' AND {sent}"
+            ),
             json!({ "n": count(records, |r| SERVICES[r.service] == "checkout") }),
         ),
     ]
@@ -109,18 +129,28 @@ fn about_attributes(table: &str, records: &[Record]) -> Vec<Question> {
     let one = &records[records.len() / 2];
     vec![
         question(
-            format!("SELECT sum(attributes['amount']) AS total, max(\"amount\") AS most FROM {table}"),
+            format!(
+                "SELECT sum(attributes['amount']) AS total, max(\"amount\") AS most FROM {table}"
+            ),
             json!({ "total": total, "most": most }),
         ),
         question(
-            format!("SELECT count(*) AS n FROM {table} WHERE \"amount\" BETWEEN 1000 AND 1999 AND NOT \"failed\""),
+            format!(
+                "SELECT count(*) AS n FROM {table} WHERE \"amount\" BETWEEN 1000 AND 1999 AND NOT \"failed\""
+            ),
             json!({ "n": count(records, |r| (1000..2000).contains(&r.amount) && !r.error) }),
         ),
         question(
-            format!("SELECT \"amount\", \"failed\" FROM {table} WHERE attributes['record.id'] = 'r{}'", one.id),
+            format!(
+                "SELECT \"amount\", \"failed\" FROM {table} WHERE attributes['record.id'] = 'r{}'",
+                one.id
+            ),
             json!({ "amount": one.amount, "failed": one.error }),
         ),
-        question(format!("SELECT count(DISTINCT \"record.id\") AS n FROM {table}"), json!({ "n": records.len() })),
+        question(
+            format!("SELECT count(DISTINCT \"record.id\") AS n FROM {table}"),
+            json!({ "n": records.len() }),
+        ),
     ]
 }
 
@@ -128,14 +158,21 @@ fn about_logs(records: &[Record]) -> Vec<Question> {
     let one = &records[records.len() / 3];
     let mut latest: Vec<u64> = records.iter().filter(|r| r.error).map(|r| r.id).collect();
     latest.sort_unstable_by(|a, b| b.cmp(a));
-    let latest: Vec<Value> = latest.iter().take(10).map(|id| json!({ "id": format!("r{id}") })).collect();
+    let latest: Vec<Value> = latest
+        .iter()
+        .take(10)
+        .map(|id| json!({ "id": format!("r{id}") }))
+        .collect();
     vec![
         question(
             "SELECT count(*) AS n FROM logs WHERE severity_number >= 17",
             json!({ "n": count(records, |r| r.error) }),
         ),
         question(
-            format!("SELECT severity_text, \"record.id\" AS id FROM logs WHERE body LIKE 'request {} for %'", one.id),
+            format!(
+                "SELECT severity_text, \"record.id\" AS id FROM logs WHERE body LIKE 'request {} for %'",
+                one.id
+            ),
             json!({ "severity_text": if one.error { "ERROR" } else { "INFO" }, "id": format!("r{}", one.id) }),
         ),
         question(
@@ -148,7 +185,10 @@ fn about_logs(records: &[Record]) -> Vec<Question> {
 fn about_spans(records: &[Record]) -> Vec<Question> {
     let total: i64 = records.iter().map(|r| r.amount * 1_000).sum();
     vec![
-        question("SELECT sum(duration_ns) AS total FROM spans", json!({ "total": total })),
+        question(
+            "SELECT sum(duration_ns) AS total FROM spans",
+            json!({ "total": total }),
+        ),
         question(
             "SELECT count(*) AS n FROM spans WHERE status_code = 'error' AND kind = 'server'",
             json!({ "n": count(records, |r| r.error) }),
@@ -161,7 +201,14 @@ fn about_spans(records: &[Record]) -> Vec<Question> {
 }
 
 fn about_metrics(records: &[Record]) -> Vec<Question> {
-    let mut names: Vec<&str> = (0..5).map(|id| metric_name(&Record { id, ..records[0].clone() })).collect();
+    let mut names: Vec<&str> = (0..5)
+        .map(|id| {
+            metric_name(&Record {
+                id,
+                ..records[0].clone()
+            })
+        })
+        .collect();
     names.sort_unstable();
     let by_name: Vec<Value> = names
         .iter()
@@ -198,7 +245,10 @@ fn sorted(names: &[&'static str]) -> Vec<(usize, &'static str)> {
 /// Runs each query, and compares its result with the expected answer.
 pub async fn ask(sql: &Sql, questions: &[Question], when: &str) -> Result<()> {
     for question in questions {
-        let rows = sql.rows(&question.query).await.with_context(|| when.to_owned())?;
+        let rows = sql
+            .rows(&question.query)
+            .await
+            .with_context(|| when.to_owned())?;
         ensure!(
             rows == question.answer,
             "{when}: {}\n answers {}\n instead of {}",

@@ -109,39 +109,112 @@ pub fn query(start: i64, end: i64, matchers: &[(i32, &str, &str)]) -> Query {
         name: (*name).to_owned(),
         value: (*value).to_owned(),
     };
-    Query { start, end, matchers: matchers.iter().map(matcher).collect() }
+    Query {
+        start,
+        end,
+        matchers: matchers.iter().map(matcher).collect(),
+    }
 }
 
 /// Sends a request to a remote read endpoint.
-pub async fn send(http: &reqwest::Client, url: &str, request: &ReadRequest) -> Result<reqwest::Response> {
+pub async fn send(
+    http: &reqwest::Client,
+    url: &str,
+    request: &ReadRequest,
+) -> Result<reqwest::Response> {
     let body = snappy(&request.encode_to_vec())?;
-    let request = http.post(url).header("content-type", "application/x-protobuf").header("content-encoding", "snappy");
-    Ok(request.header("x-prometheus-remote-read-version", "0.1.0").body(body).send().await?)
+    let request = http
+        .post(url)
+        .header("content-type", "application/x-protobuf")
+        .header("content-encoding", "snappy");
+    Ok(request
+        .header("x-prometheus-remote-read-version", "0.1.0")
+        .body(body)
+        .send()
+        .await?)
 }
 
 /// Runs the queries, and requests the response as samples.
-pub async fn samples(http: &reqwest::Client, url: &str, queries: Vec<Query>) -> Result<ReadResponse> {
-    let answer = send(http, url, &ReadRequest { queries, accepted_response_types: vec![0] }).await?;
-    ensure!(answer.status() == 200, "{}: {}", answer.status(), answer.text().await?);
-    let header = |name: &str| answer.headers().get(name).and_then(|v| v.to_str().ok()).map(str::to_owned);
+pub async fn samples(
+    http: &reqwest::Client,
+    url: &str,
+    queries: Vec<Query>,
+) -> Result<ReadResponse> {
+    let answer = send(
+        http,
+        url,
+        &ReadRequest {
+            queries,
+            accepted_response_types: vec![0],
+        },
+    )
+    .await?;
+    ensure!(
+        answer.status() == 200,
+        "{}: {}",
+        answer.status(),
+        answer.text().await?
+    );
+    let header = |name: &str| {
+        answer
+            .headers()
+            .get(name)
+            .and_then(|v| v.to_str().ok())
+            .map(str::to_owned)
+    };
     let headers = (header("content-type"), header("content-encoding"));
-    ensure!(headers == (Some("application/x-protobuf".into()), Some("snappy".into())), "{headers:?}");
-    Ok(ReadResponse::decode(&*snap::raw::Decoder::new().decompress_vec(&answer.bytes().await?)?)?)
+    ensure!(
+        headers == (Some("application/x-protobuf".into()), Some("snappy".into())),
+        "{headers:?}"
+    );
+    Ok(ReadResponse::decode(
+        &*snap::raw::Decoder::new().decompress_vec(&answer.bytes().await?)?,
+    )?)
 }
 
 /// Runs the queries, and requests the response as chunks. Returns the messages of the stream.
-pub async fn chunks(http: &reqwest::Client, url: &str, queries: Vec<Query>) -> Result<Vec<ChunkedReadResponse>> {
-    let answer = send(http, url, &ReadRequest { queries, accepted_response_types: vec![1] }).await?;
-    ensure!(answer.status() == 200, "{}: {}", answer.status(), answer.text().await?);
-    let media = answer.headers().get("content-type").and_then(|v| v.to_str().ok()).unwrap_or_default().to_owned();
-    ensure!(media == "application/x-streamed-protobuf; proto=prometheus.ChunkedReadResponse", "{media}");
+pub async fn chunks(
+    http: &reqwest::Client,
+    url: &str,
+    queries: Vec<Query>,
+) -> Result<Vec<ChunkedReadResponse>> {
+    let answer = send(
+        http,
+        url,
+        &ReadRequest {
+            queries,
+            accepted_response_types: vec![1],
+        },
+    )
+    .await?;
+    ensure!(
+        answer.status() == 200,
+        "{}: {}",
+        answer.status(),
+        answer.text().await?
+    );
+    let media = answer
+        .headers()
+        .get("content-type")
+        .and_then(|v| v.to_str().ok())
+        .unwrap_or_default()
+        .to_owned();
+    ensure!(
+        media == "application/x-streamed-protobuf; proto=prometheus.ChunkedReadResponse",
+        "{media}"
+    );
     let body = answer.bytes().await?;
     let (mut rest, mut messages) = (&body[..], vec![]);
     while !rest.is_empty() {
         let length = prost::decode_length_delimiter(&mut rest)?;
         let (checksum, after) = rest.split_first_chunk::<4>().context("no checksum")?;
-        let (message, after) = after.split_at_checked(length).context("the frame is cut short")?;
-        ensure!(crc32c(message) == u32::from_be_bytes(*checksum), "the checksum is wrong");
+        let (message, after) = after
+            .split_at_checked(length)
+            .context("the frame is cut short")?;
+        ensure!(
+            crc32c(message) == u32::from_be_bytes(*checksum),
+            "the checksum is wrong"
+        );
         messages.push(ChunkedReadResponse::decode(message)?);
         rest = after;
     }
@@ -151,20 +224,28 @@ pub async fn chunks(http: &reqwest::Client, url: &str, queries: Vec<Query>) -> R
 /// Computes the checksum of a frame (CRC-32C, Castagnoli), one bit at a time.
 fn crc32c(bytes: &[u8]) -> u32 {
     !bytes.iter().fold(!0u32, |crc, byte| {
-        (0..8).fold(crc ^ u32::from(*byte), |crc, _| (crc >> 1) ^ (0x82f6_3b78 & (crc & 1).wrapping_neg()))
+        (0..8).fold(crc ^ u32::from(*byte), |crc, _| {
+            (crc >> 1) ^ (0x82f6_3b78 & (crc & 1).wrapping_neg())
+        })
     })
 }
 
 /// Formats labels as a string, for use as a map key.
 pub fn shown(labels: &[Label]) -> String {
-    labels.iter().map(|label| format!("{}={:?}", label.name, label.value)).collect::<Vec<_>>().join(",")
+    labels
+        .iter()
+        .map(|label| format!("{}={:?}", label.name, label.value))
+        .collect::<Vec<_>>()
+        .join(",")
 }
 
 /// Groups the chunks of a streamed response by series.
 pub fn by_series(messages: &[ChunkedReadResponse]) -> BTreeMap<String, Vec<Chunk>> {
     let mut all: BTreeMap<String, Vec<Chunk>> = BTreeMap::new();
     for series in messages.iter().flat_map(|message| &message.chunked_series) {
-        all.entry(shown(&series.labels)).or_default().extend(series.chunks.iter().cloned());
+        all.entry(shown(&series.labels))
+            .or_default()
+            .extend(series.chunks.iter().cloned());
     }
     all
 }
@@ -191,9 +272,14 @@ pub fn read_xor(data: &[u8]) -> Result<Vec<(i64, u64)>> {
                 }
                 let size = [0u32, 14, 17, 20, 64][ones];
                 let raw = if size == 0 { 0 } else { bits.take(size)? };
-                // Prometheus stores time differences in two's complement, except that `100...0` counts as positive.
+                // Prometheus stores time differences in two's complement, except that `100...0`
+                // counts as positive.
                 let negative = size > 0 && size < 64 && raw > 1 << (size - 1);
-                distance += if negative { raw as i64 - (1 << size) } else { raw as i64 };
+                distance += if negative {
+                    raw as i64 - (1 << size)
+                } else {
+                    raw as i64
+                };
             }
             time += distance;
             if bits.take(1)? == 1 {
@@ -221,7 +307,10 @@ struct Bits<'a> {
 impl Bits<'_> {
     fn take(&mut self, count: u32) -> Result<u64> {
         (0..count).try_fold(0u64, |number, _| {
-            let byte = self.data.get(self.at / 8).context("the chunk is cut short")?;
+            let byte = self
+                .data
+                .get(self.at / 8)
+                .context("the chunk is cut short")?;
             let bit = byte >> (7 - self.at % 8) & 1;
             self.at += 1;
             Ok(number << 1 | u64::from(bit))

@@ -1,5 +1,6 @@
-//! Runs `kill -9` at random moments under load. After every restart, each acked record must be stored exactly once, and
-//! no record may be stored twice. The test also runs with a failing object store.
+//! Runs `kill -9` at random moments under load. After every restart, each acked record must be
+//! stored exactly once, and no record may be stored twice. The test also runs with a failing object
+//! store.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,7 +13,13 @@ use rand::rngs::StdRng;
 
 /// How often the server is killed; `BONGHWA_KILLS` sets another number.
 const KILLS: u64 = 50;
-const FAULTS: [Fault; 5] = [Fault::Error, Fault::SlowDown, Fault::Hang, Fault::Torn, Fault::LostAnswer];
+const FAULTS: [Fault; 5] = [
+    Fault::Error,
+    Fault::SlowDown,
+    Fault::Hang,
+    Fault::Torn,
+    Fault::LostAnswer,
+];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_on_a_local_directory() -> Result<()> {
@@ -31,10 +38,16 @@ async fn killed_on_s3() -> Result<()> {
 async fn killed_while_s3_fails() -> Result<()> {
     let seed = seed::draw("killed_while_s3_fails");
     let s3 = S3::start(seed).await?;
-    Run::new(seed, Store::S3(s3.clone()), Some(s3.clone())).await?.survives().await?;
+    Run::new(seed, Store::S3(s3.clone()), Some(s3.clone()))
+        .await?
+        .survives()
+        .await?;
     println!("faults: {}", s3.faults());
     for fault in FAULTS {
-        ensure!(s3.faults().struck(fault) > 0, "{fault:?} never struck: the test shows nothing about it");
+        ensure!(
+            s3.faults().struck(fault) > 0,
+            "{fault:?} never struck: the test shows nothing about it"
+        );
     }
     Ok(())
 }
@@ -51,30 +64,56 @@ struct Run {
 impl Run {
     async fn new(seed: u64, store: Store, failing: Option<Arc<S3>>) -> Result<Self> {
         let server = Server::start(store).await?;
-        Ok(Run { seed, rng: seed::rng(seed, 0xC4A5), oracle: Arc::default(), server, failing })
+        Ok(Run {
+            seed,
+            rng: seed::rng(seed, 0xC4A5),
+            oracle: Arc::default(),
+            server,
+            failing,
+        })
     }
 
     async fn survives(mut self) -> Result<()> {
         let began = Instant::now();
-        let wanted = std::env::var("BONGHWA_KILLS").ok().and_then(|k| k.parse().ok()).unwrap_or(KILLS);
-        // Faults are random, so the run continues for a while if one kind of fault has not occurred yet.
-        let (mut kills, lacks_fault) = (0, |s3: &S3| FAULTS.iter().any(|fault| s3.faults().struck(*fault) == 0));
-        while kills < wanted || (kills < 4 * wanted && self.failing.as_deref().is_some_and(lacks_fault)) {
+        let wanted = std::env::var("BONGHWA_KILLS")
+            .ok()
+            .and_then(|k| k.parse().ok())
+            .unwrap_or(KILLS);
+        // Faults are random, so the run continues for a while if one kind of fault has not occurred
+        // yet.
+        let (mut kills, lacks_fault) = (0, |s3: &S3| {
+            FAULTS.iter().any(|fault| s3.faults().struck(*fault) == 0)
+        });
+        while kills < wanted
+            || (kills < 4 * wanted && self.failing.as_deref().is_some_and(lacks_fault))
+        {
             kills += 1;
             self.burst(kills).await?;
             self.restart().await?;
-            self.oracle.check(&self.server.sql()).await.map_err(|e| e.context(format!("after kill {kills}")))?;
+            self.oracle
+                .check(&self.server.sql())
+                .await
+                .map_err(|e| e.context(format!("after kill {kills}")))?;
         }
-        // The loop checked the tail. Now check the records from blocks, and again after a clean stop.
+        // The loop checked the tail. Now check the records from blocks, and again after a clean
+        // stop.
         self.server.flush().await?;
         self.oracle.check(&self.server.sql()).await?;
         self.server.stop().await?;
         self.server.restart().await?;
         self.oracle.check(&self.server.sql()).await?;
-        let counts = Signal::ALL.map(|signal| format!("{} {}", self.oracle.count(signal), signal.table())).join(", ");
-        println!("{kills} kills in {:?}; acked, each there exactly once: {counts}", began.elapsed());
+        let counts = Signal::ALL
+            .map(|signal| format!("{} {}", self.oracle.count(signal), signal.table()))
+            .join(", ");
+        println!(
+            "{kills} kills in {:?}; acked, each there exactly once: {counts}",
+            began.elapsed()
+        );
         for signal in Signal::ALL {
-            ensure!(self.oracle.count(signal) as u64 > kills, "too few acked {signal:?} to show anything: {counts}");
+            ensure!(
+                self.oracle.count(signal) as u64 > kills,
+                "too few acked {signal:?} to show anything: {counts}"
+            );
         }
         self.server.stop().await
     }

@@ -20,23 +20,55 @@ async fn every_field_comes_back(on: On) -> Result<()> {
     deliver(&server, "http", server.url(""), "api-port", &[]).await?;
 
     let collector = Collector::start(&server, Onward::Grpc).await?;
-    deliver(&server, "grpc", collector.otlp_grpc(), "collector-grpc", &[]).await?;
+    deliver(
+        &server,
+        "grpc",
+        collector.otlp_grpc(),
+        "collector-grpc",
+        &[],
+    )
+    .await?;
     collector.stop().await?;
 
     let collector = Collector::start(&server, Onward::Http).await?;
-    deliver(&server, "http", collector.otlp_http(), "collector-http", &[]).await?;
+    deliver(
+        &server,
+        "http",
+        collector.otlp_http(),
+        "collector-http",
+        &[],
+    )
+    .await?;
     collector.stop().await?;
 
     let collector = Collector::start(&server, Onward::HttpJson).await?;
-    deliver(&server, "grpc", collector.otlp_grpc(), "collector-json", &["--no-minus-zero"]).await?;
+    deliver(
+        &server,
+        "grpc",
+        collector.otlp_grpc(),
+        "collector-json",
+        &["--no-minus-zero"],
+    )
+    .await?;
     collector.stop().await?;
     server.stop().await
 }
 
-async fn deliver(server: &Server, protocol: &str, endpoint: String, run: &str, more: &[&str]) -> Result<()> {
+async fn deliver(
+    server: &Server,
+    protocol: &str,
+    endpoint: String,
+    run: &str,
+    more: &[&str],
+) -> Result<()> {
     let api = server.url("");
     let mut args: Vec<OsString> = vec![];
-    for (flag, value) in [("--protocol", protocol), ("--endpoint", &endpoint), ("--api", &api), ("--run", run)] {
+    for (flag, value) in [
+        ("--protocol", protocol),
+        ("--endpoint", &endpoint),
+        ("--api", &api),
+        ("--run", run),
+    ] {
         args.extend([flag.into(), value.into()]);
     }
     args.extend(more.iter().map(OsString::from));

@@ -1,4 +1,5 @@
-//! The demo's shop sends all three signals to a server. The demo then shows query results and an alarm.
+//! The demo's shop sends all three signals to a server. The demo then shows query results and an
+//! alarm.
 
 use std::process::{Command, Stdio};
 
@@ -24,19 +25,45 @@ async fn shop(fault: &str, cause: &str) -> Result<()> {
     let (chat, token) = (Program::address()?, tempfile::NamedTempFile::new()?);
     std::fs::write(&token, "1:demo")?;
     let telegram = [
-        ("BONGHWA_RULER__TELEGRAM__API_URL", &*format!("http://{chat}")),
-        ("BONGHWA_RULER__TELEGRAM__BOT_TOKEN_FILE", &token.path().to_string_lossy()),
+        (
+            "BONGHWA_RULER__TELEGRAM__API_URL",
+            &*format!("http://{chat}"),
+        ),
+        (
+            "BONGHWA_RULER__TELEGRAM__BOT_TOKEN_FILE",
+            &token.path().to_string_lossy(),
+        ),
         ("BONGHWA_RULER__TELEGRAM__CHAT_ID", "1"),
     ];
     let mut server = Server::start_with(Store::Local, &telegram).await?;
     let mut shop = Command::new(tools::python()?);
-    shop.arg(tools::tests_dir().join("demo/shop.py")).args(["--chat", &chat, "--fault", fault]);
-    shop.args(["--api", &server.url(""), "--otlp-grpc", &server.otlp_grpc(), "--otlp-http", &server.otlp_http()]);
-    shop.env("PYTHONDONTWRITEBYTECODE", "1").stdin(Stdio::null());
+    shop.arg(tools::tests_dir().join("demo/shop.py"))
+        .args(["--chat", &chat, "--fault", fault]);
+    shop.args([
+        "--api",
+        &server.url(""),
+        "--otlp-grpc",
+        &server.otlp_grpc(),
+        "--otlp-http",
+        &server.otlp_http(),
+    ]);
+    shop.env("PYTHONDONTWRITEBYTECODE", "1")
+        .stdin(Stdio::null());
     let output = tokio::task::spawn_blocking(move || shop.output()).await??;
     let text = String::from_utf8_lossy(&output.stdout);
-    ensure!(output.status.success(), "{}\n{text}\n{}", output.status, String::from_utf8_lossy(&output.stderr));
-    for answer in ["Which services fail", "| payment ", "card declined: amex", "http.server.request.duration", "curl"] {
+    ensure!(
+        output.status.success(),
+        "{}\n{text}\n{}",
+        output.status,
+        String::from_utf8_lossy(&output.stderr)
+    );
+    for answer in [
+        "Which services fail",
+        "| payment ",
+        "card declined: amex",
+        "http.server.request.duration",
+        "curl",
+    ] {
         ensure!(text.contains(answer), "no {answer:?} in\n{text}");
     }
     ensure!(text.contains(cause), "no cause in\n{text}");

@@ -31,14 +31,21 @@ async fn answers_stay_the_same_through_flushes(on: On) -> Result<()> {
             during += 1;
         }
         let answer = flush.await??;
-        ensure!(answer.status().is_success(), "the flush of round {round} answers {}", answer.status());
+        ensure!(
+            answer.status().is_success(),
+            "the flush of round {round} answers {}",
+            answer.status()
+        );
         if let Store::S3(s3) = &store {
             s3.faults().clear();
         }
         ask(&server.sql(), &questions, "after the flush").await?;
     }
     println!("{during} rounds of questions were answered during {ROUNDS} flushes");
-    ensure!(during >= ROUNDS, "only {during} rounds of questions fell into a flush");
+    ensure!(
+        during >= ROUNDS,
+        "only {during} rounds of questions fell into a flush"
+    );
     server.stop().await
 }
 

@@ -1,5 +1,5 @@
-//! `docs/configuration.md` has every key, with its default and the comment of its field. To rewrite the page, run
-//! `UPDATE_DOCS=1 cargo xtask test --test manual`.
+//! `docs/configuration.md` has every key, with its default and the comment of its field. To rewrite
+//! the page, run `UPDATE_DOCS=1 cargo xtask test --test manual`.
 
 use std::fs;
 
@@ -9,7 +9,9 @@ use serde_yaml_ng::Value;
 
 /// Returns the comment and the type of a field in a struct or a protobuf message.
 fn field<'a>(source: &'a str, owner: &str, name: &str) -> Option<(String, &'a str)> {
-    let (_, rest) = ["struct", "message"].iter().find_map(|kind| source.split_once(&format!("{kind} {owner} {{")))?;
+    let (_, rest) = ["struct", "message"]
+        .iter()
+        .find_map(|kind| source.split_once(&format!("{kind} {owner} {{")))?;
     let mut comment = Vec::new();
     for line in rest.lines().map(str::trim).take_while(|line| *line != "}") {
         let words = Vec::from_iter(line.split([' ', ':', ',']).filter(|word| !word.is_empty()));
@@ -34,12 +36,22 @@ fn tables(source: &str, owner: &str, prefix: &str, defaults: &Value) -> Result<S
             let inner = tables(source, kind, &format!("{prefix}{name}."), value)?;
             sections += &format!("\n## {prefix}{name}\n\n{comment}\n{inner}");
         } else {
-            let default = format!("`{}`", serde_json::to_string(value)?.replace('"', "").replace(',', ", "));
-            rows +=
-                &format!("| `{prefix}{name}` | {} | {} |\n", default.replace("``", ""), comment.replace('|', "\\|"));
+            let default = format!(
+                "`{}`",
+                serde_json::to_string(value)?
+                    .replace('"', "")
+                    .replace(',', ", ")
+            );
+            rows += &format!(
+                "| `{prefix}{name}` | {} | {} |\n",
+                default.replace("``", ""),
+                comment.replace('|', "\\|")
+            );
         }
     }
-    Ok(format!("\n| Key | Default | Meaning |\n|---|---|---|\n{rows}{sections}"))
+    Ok(format!(
+        "\n| Key | Default | Meaning |\n|---|---|---|\n{rows}{sections}"
+    ))
 }
 
 #[tokio::test]
@@ -51,13 +63,22 @@ async fn the_page_of_keys_follows_the_code() -> Result<()> {
             source += &fs::read_to_string(file?.path())?;
         }
     }
-    let defaults = serde_yaml_ng::from_str(&tools::run(&["config".as_ref(), "show".as_ref()]).await?)?;
-    let (path, keys) = (root.join("docs/configuration.md"), tables(&source, "Config", "", &defaults)?);
+    let defaults =
+        serde_yaml_ng::from_str(&tools::run(&["config".as_ref(), "show".as_ref()]).await?)?;
+    let (path, keys) = (
+        root.join("docs/configuration.md"),
+        tables(&source, "Config", "", &defaults)?,
+    );
     let page = fs::read_to_string(&path)?;
-    let (introduction, listed) = page.split_once("-->\n").context("the page has lost its mark")?;
+    let (introduction, listed) = page
+        .split_once("-->\n")
+        .context("the page has lost its mark")?;
     if std::env::var_os("UPDATE_DOCS").is_some() {
         return Ok(fs::write(path, format!("{introduction}-->\n{keys}"))?);
     }
-    ensure!(listed == keys, "docs/configuration.md is out of date: run this test with UPDATE_DOCS=1");
+    ensure!(
+        listed == keys,
+        "docs/configuration.md is out of date: run this test with UPDATE_DOCS=1"
+    );
     Ok(())
 }

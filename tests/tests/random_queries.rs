@@ -1,6 +1,6 @@
-//! Runs random PromQL queries on the server, on a real Prometheus, and on the reference evaluator in `tests/promql`,
-//! all with the same data. If results differ for no listed reason, the test prints the smallest query that shows the
-//! difference, with both results.
+//! Runs random PromQL queries on the server, on a real Prometheus, and on the reference evaluator
+//! in `tests/promql`, all with the same data. If results differ for no listed reason, the test
+//! prints the smallest query that shows the difference, with both results.
 
 use anyhow::Result;
 use bonghwa_testkit::tools;
@@ -9,7 +9,12 @@ use bonghwa_tests::{On, python};
 /// Runs the comparison script. The same seed always generates the same queries.
 async fn ask(theirs: std::ffi::OsString, queries: &str, seed: &str, more: &[&str]) -> Result<()> {
     let mut server = On::Local.server().await?;
-    let mut args: Vec<std::ffi::OsString> = vec!["--ours".into(), server.url("").into(), "--theirs".into(), theirs];
+    let mut args: Vec<std::ffi::OsString> = vec![
+        "--ours".into(),
+        server.url("").into(),
+        "--theirs".into(),
+        theirs,
+    ];
     args.extend(["--send", "--queries", queries, "--seed", seed].map(Into::into));
     args.extend(more.iter().map(Into::into));
     python("../promql/random_queries.py", args, vec![]).await?;

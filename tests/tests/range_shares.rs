@@ -1,5 +1,6 @@
-//! Queriers split a range query by steps, and an instant query by series. The result must equal that of a querier that
-//! works alone, whichever querier gets the query, and even if another querier fails.
+//! Queriers split a range query by steps, and an instant query by series. The result must equal
+//! that of a querier that works alone, whichever querier gets the query, and even if another
+//! querier fails.
 
 use std::time::Duration;
 
@@ -36,13 +37,15 @@ const FAILED: &str = "bonghwa_query_range_shares_total{outcome=\"failed\"}";
 /// The maximum number of series that a query may read.
 const MOST_SERIES: &str = "30";
 
-/// Sends a counter, a classic histogram and a native histogram for several instances, with one sample per minute.
+/// Sends a counter, a classic histogram and a native histogram for several instances, with one
+/// sample per minute.
 async fn send(server: &Server, start: i64, numbers: std::ops::Range<i64>) -> Result<()> {
     let nanos = |n: i64| ((start + n * EVERY) * 1_000_000_000).to_string();
     let of = |instance: usize| {
         let speed = 1 + instance as i64;
-        let counter =
-            numbers.clone().map(|n| json!({ "timeUnixNano": nanos(n), "asInt": (n * n * speed).to_string() }));
+        let counter = numbers
+            .clone()
+            .map(|n| json!({ "timeUnixNano": nanos(n), "asInt": (n * n * speed).to_string() }));
         let classic = numbers.clone().map(|n| {
             let counts = [n, 2 * n * speed, n];
             let count: i64 = counts.iter().sum();
@@ -69,7 +72,12 @@ async fn send(server: &Server, start: i64, numbers: std::ops::Range<i64>) -> Res
         })
     };
     let request = json!({ "resourceMetrics": (0..INSTANCES).map(of).collect::<Vec<_>>() });
-    let answer = server.http().post(server.url("/v1/metrics")).json(&request).send().await?;
+    let answer = server
+        .http()
+        .post(server.url("/v1/metrics"))
+        .json(&request)
+        .send()
+        .await?;
     ensure!(answer.status() == 200, "{}", answer.text().await?);
     Ok(())
 }
@@ -77,30 +85,64 @@ async fn send(server: &Server, start: i64, numbers: std::ops::Range<i64>) -> Res
 /// Returns the whole response body of a range query.
 async fn body(server: &Server, query: &str, (start, end): (i64, i64)) -> Result<Value> {
     let step = EVERY.to_string();
-    let parameters = [("query", query), ("start", &start.to_string()), ("end", &end.to_string()), ("step", &step)];
-    let answer = server.http().get(server.url("/api/v1/query_range")).query(&parameters).send().await?;
-    answer.json().await.with_context(|| format!("the answer to {query} is no JSON"))
+    let parameters = [
+        ("query", query),
+        ("start", &start.to_string()),
+        ("end", &end.to_string()),
+        ("step", &step),
+    ];
+    let answer = server
+        .http()
+        .get(server.url("/api/v1/query_range"))
+        .query(&parameters)
+        .send()
+        .await?;
+    answer
+        .json()
+        .await
+        .with_context(|| format!("the answer to {query} is no JSON"))
 }
 
 /// Returns the whole response body of an instant query.
 async fn instant(server: &Server, query: &str, time: i64) -> Result<Value> {
     let parameters = [("query", query), ("time", &time.to_string())];
-    let answer = server.http().get(server.url("/api/v1/query")).query(&parameters).send().await?;
-    answer.json().await.with_context(|| format!("the answer to {query} is no JSON"))
+    let answer = server
+        .http()
+        .get(server.url("/api/v1/query"))
+        .query(&parameters)
+        .send()
+        .await?;
+    answer
+        .json()
+        .await
+        .with_context(|| format!("the answer to {query} is no JSON"))
 }
 
-/// Checks that `server` returns the same results as `alone`, the querier that does not split its queries.
+/// Checks that `server` returns the same results as `alone`, the querier that does not split its
+/// queries.
 async fn checked(server: &Server, alone: &Server, range: (i64, i64)) -> Result<()> {
     for query in QUERIES {
-        let (found, expected) = (body(server, query, range).await?, body(alone, query, range).await?);
+        let (found, expected) = (
+            body(server, query, range).await?,
+            body(alone, query, range).await?,
+        );
         let series = expected["data"]["result"].as_array().map_or(0, Vec::len);
-        ensure!(expected["status"] == "success" && series > 0, "{query}: {expected}");
+        ensure!(
+            expected["status"] == "success" && series > 0,
+            "{query}: {expected}"
+        );
         ensure!(found == expected, "{query}: {found} instead of {expected}");
     }
     for query in INSTANTS {
-        let (found, expected) = (instant(server, query, range.1).await?, instant(alone, query, range.1).await?);
+        let (found, expected) = (
+            instant(server, query, range.1).await?,
+            instant(alone, query, range.1).await?,
+        );
         let series = expected["data"]["result"].as_array().map_or(0, Vec::len);
-        ensure!(expected["status"] == "success" && series > 0, "{query}: {expected}");
+        ensure!(
+            expected["status"] == "success" && series > 0,
+            "{query}: {expected}"
+        );
         ensure!(found == expected, "{query}: {found} instead of {expected}");
     }
     Ok(())
@@ -108,11 +150,22 @@ async fn checked(server: &Server, alone: &Server, range: (i64, i64)) -> Result<(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_queriers_evaluate_as_one_and_one_goes_on_alone() -> Result<()> {
-    let env = [("BONGHWA_QUERY__DISTRIBUTED_SAMPLES", "1"), ("BONGHWA_QUERY__MAX_SERIES", MOST_SERIES)];
+    let env = [
+        ("BONGHWA_QUERY__DISTRIBUTED_SAMPLES", "1"),
+        ("BONGHWA_QUERY__MAX_SERIES", MOST_SERIES),
+    ];
     let cluster = Queriers::start(&env).await?;
-    let env = [("BONGHWA_QUERY__DISTRIBUTED", "false"), ("BONGHWA_QUERY__RESULTS_CACHE_BYTES", "0"), env[1]];
+    let env = [
+        ("BONGHWA_QUERY__DISTRIBUTED", "false"),
+        ("BONGHWA_QUERY__RESULTS_CACHE_BYTES", "0"),
+        env[1],
+    ];
     let mut alone = cluster.querier("alone", &env).await?;
-    let Queriers { mut rest, queriers: [mut one, mut two], .. } = cluster;
+    let Queriers {
+        mut rest,
+        queriers: [mut one, mut two],
+        ..
+    } = cluster;
     let now = (Generator::now() / 1_000_000_000) as i64;
     let start = (now - SAMPLES * EVERY) / EVERY * EVERY;
     let range = (start, start + (SAMPLES - 1) * EVERY);
@@ -124,7 +177,10 @@ async fn two_queriers_evaluate_as_one_and_one_goes_on_alone() -> Result<()> {
         }
     }
     // A querier learns about the other one when its copy of the catalog is updated.
-    for (querier, query) in [(&one, "sum(requests_total)"), (&two, "count(requests_total)")] {
+    for (querier, query) in [
+        (&one, "sum(requests_total)"),
+        (&two, "count(requests_total)"),
+    ] {
         wait::until("a query is shared", Duration::from_secs(30), || async {
             let shared = async {
                 body(querier, query, range).await?;
@@ -142,26 +198,51 @@ async fn two_queriers_evaluate_as_one_and_one_goes_on_alone() -> Result<()> {
             instant(querier, query, range.1).await?;
         }
         let shares = metric(querier, ANSWERED).await? - before;
-        // Both other queriers get a slice. A querier that does not split its own queries still works for others.
-        ensure!(shares == 2 * INSTANTS.len() as u64, "{shares} shares of instant queries were answered");
+        // Both other queriers get a slice. A querier that does not split its own queries still
+        // works for others.
+        ensure!(
+            shares == 2 * INSTANTS.len() as u64,
+            "{shares} shares of instant queries were answered"
+        );
     }
     for querier in [&one, &two] {
-        ensure!(metric(querier, "bonghwa_query_tasks_total").await? > 0, "a querier did nothing for others");
+        ensure!(
+            metric(querier, "bonghwa_query_tasks_total").await? > 0,
+            "a querier did nothing for others"
+        );
         ensure!(metric(querier, FAILED).await? == 0, "a share failed");
     }
-    ensure!(metric(&alone, ANSWERED).await? == 0 && metric(&alone, "bonghwa_queries_shared_total").await? == 0);
+    ensure!(
+        metric(&alone, ANSWERED).await? == 0
+            && metric(&alone, "bonghwa_queries_shared_total").await? == 0
+    );
 
     // If one share exceeds a limit, the whole query fails with one error that states the limit.
-    let (found, expected) =
-        (body(&one, "{__name__=~\".+\"}", range).await?, body(&alone, "{__name__=~\".+\"}", range).await?);
-    ensure!(expected["errorType"] == "execution" && found["errorType"] == "execution", "{found} and {expected}");
+    let (found, expected) = (
+        body(&one, "{__name__=~\".+\"}", range).await?,
+        body(&alone, "{__name__=~\".+\"}", range).await?,
+    );
+    ensure!(
+        expected["errorType"] == "execution" && found["errorType"] == "execution",
+        "{found} and {expected}"
+    );
     let message = found["error"].as_str().unwrap_or_default();
-    ensure!(message.contains(&format!("may have {MOST_SERIES}")) && message.contains("query.max_series"), "{found}");
+    ensure!(
+        message.contains(&format!("may have {MOST_SERIES}"))
+            && message.contains("query.max_series"),
+        "{found}"
+    );
 
     two.kill9()?;
     let fresh = "sum by (instance) (increase(requests_total[5m]))";
-    ensure!(body(&one, fresh, range).await? == body(&alone, fresh, range).await?, "another answer than of both");
-    ensure!(metric(&one, FAILED).await? > 0, "no share was evaluated in another's place");
+    ensure!(
+        body(&one, fresh, range).await? == body(&alone, fresh, range).await?,
+        "another answer than of both"
+    );
+    ensure!(
+        metric(&one, FAILED).await? > 0,
+        "no share was evaluated in another's place"
+    );
     let later = (range.0 - 7 * EVERY, range.1 - 7 * EVERY);
     checked(&one, &alone, later).await?;
     two.restart().await?;

@@ -1,4 +1,5 @@
-//! Blocks use an open format. Unmodified DuckDB and pyarrow must read every block, and get the same counts as SQL.
+//! Blocks use an open format. Unmodified DuckDB and pyarrow must read every block, and get the same
+//! counts as SQL.
 
 use anyhow::{Result, bail};
 use bonghwa_testkit::send::Outcome;
@@ -10,7 +11,11 @@ on_every_store!(stock_readers_count_what_sql_counts);
 async fn stock_readers_count_what_sql_counts(on: On) -> Result<()> {
     let store = on.store().await?;
     let mut server = Server::start(store.clone()).await?;
-    let mut generator = Generator::new(seed::draw("readers"), 0, Generator::now() - 3_600_000_000_000);
+    let mut generator = Generator::new(
+        seed::draw("readers"),
+        0,
+        Generator::now() - 3_600_000_000_000,
+    );
     let sender = server.sender();
     // Write several blocks of different sizes for each signal.
     for batches in [1, 20, 3] {
@@ -24,11 +29,21 @@ async fn stock_readers_count_what_sql_counts(on: On) -> Result<()> {
         }
         server.flush().await?;
     }
-    let mut args = vec!["--api".into(), server.url("").into(), "--objects".into(), server.objects().into()];
+    let mut args = vec![
+        "--api".into(),
+        server.url("").into(),
+        "--objects".into(),
+        server.objects().into(),
+    ];
     let mut env = vec![];
     if let Store::S3(s3) = &store {
         let path = s3.url().trim_start_matches("s3://").to_owned();
-        args.extend(["--s3-endpoint".into(), s3.endpoint().into(), "--s3-path".into(), path.into()]);
+        args.extend([
+            "--s3-endpoint".into(),
+            s3.endpoint().into(),
+            "--s3-path".into(),
+            path.into(),
+        ]);
         env = s3.env();
     }
     python("blocks.py", args, env).await?;

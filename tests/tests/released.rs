@@ -1,5 +1,6 @@
-//! Tests backward compatibility. This version must open the data of each release, and offer every interface that the
-//! release offered. `tests/released` holds the data and the list of interfaces, named after the release's commit.
+//! Tests backward compatibility. This version must open the data of each release, and offer every
+//! interface that the release offered. `tests/released` holds the data and the list of interfaces,
+//! named after the release's commit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -15,8 +16,13 @@ use serde_json::{Value, json};
 /// Returns the files in `tests/released` whose names start with `kind`.
 fn released(kind: &str) -> Result<Vec<PathBuf>> {
     let files = fs::read_dir(tools::tests_dir().join("released"))?;
-    let mut paths = files.map(|file| Ok(file?.path())).collect::<Result<Vec<PathBuf>>>()?;
-    paths.retain(|path| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(kind)));
+    let mut paths = files
+        .map(|file| Ok(file?.path()))
+        .collect::<Result<Vec<PathBuf>>>()?;
+    paths.retain(|path| {
+        path.file_name()
+            .is_some_and(|name| name.to_string_lossy().starts_with(kind))
+    });
     ensure!(!paths.is_empty(), "tests/released has no {kind}");
     Ok(paths)
 }
@@ -27,7 +33,10 @@ async fn ask(server: &Server, expected: &Value, when: &str) -> Result<()> {
     for (question, right) in expected["answers"].as_object().context("no answers")? {
         let (answer, right) = match question.strip_prefix("trace ") {
             Some(id) => (trace(server, id).await?, spans(right[1].as_array())?),
-            None => (query(server, &expected["questions"], question).await?, rounded(right)),
+            None => (
+                query(server, &expected["questions"], question).await?,
+                rounded(right),
+            ),
         };
         if answer != right {
             wrong += &format!("\n{question}\n  answer:   {answer}\n  expected: {right}");
@@ -39,24 +48,50 @@ async fn ask(server: &Server, expected: &Value, when: &str) -> Result<()> {
 
 /// Runs a question of the form `TENANT: QUERY`, and returns the answer.
 async fn query(server: &Server, questions: &Value, question: &str) -> Result<Value> {
-    let (tenant, query) = question.split_once(": ").context("a question without a tenant")?;
-    let request = if questions["sql"].as_array().context("no SQL")?.iter().any(|sql| sql == query) {
-        server.http().post(server.url("/api/v1/sql")).json(&json!({ "query": query }))
+    let (tenant, query) = question
+        .split_once(": ")
+        .context("a question without a tenant")?;
+    let request = if questions["sql"]
+        .as_array()
+        .context("no SQL")?
+        .iter()
+        .any(|sql| sql == query)
+    {
+        server
+            .http()
+            .post(server.url("/api/v1/sql"))
+            .json(&json!({ "query": query }))
     } else {
         let [start, end] = [0, 1].map(|n| questions["range"][n].to_string());
-        let parameters = [("query", query), ("start", &start), ("end", &end), ("step", "60")];
-        server.http().get(server.url("/api/v1/query_range")).query(&parameters)
+        let parameters = [
+            ("query", query),
+            ("start", &start),
+            ("end", &end),
+            ("step", "60"),
+        ];
+        server
+            .http()
+            .get(server.url("/api/v1/query_range"))
+            .query(&parameters)
     };
-    let answer = request.header("accept", "application/json").header("x-scope-orgid", tenant).send().await?;
+    let answer = request
+        .header("accept", "application/json")
+        .header("x-scope-orgid", tenant)
+        .send()
+        .await?;
     let answer: Value = answer.json().await.with_context(|| question.to_owned())?;
     Ok(rounded(answer.pointer("/data/result").unwrap_or(&answer)))
 }
 
-/// Rounds PromQL sample values to ten digits, because the order in which series are summed changes the last digits.
+/// Rounds PromQL sample values to ten digits, because the order in which series are summed changes
+/// the last digits.
 fn rounded(answer: &Value) -> Value {
     let mut answer = answer.clone();
     let series = answer.as_array_mut().into_iter().flatten();
-    for point in series.filter_map(|series| series.get_mut("values")?.as_array_mut()).flatten() {
+    for point in series
+        .filter_map(|series| series.get_mut("values")?.as_array_mut())
+        .flatten()
+    {
         if let Some(value) = point[1].as_str().and_then(|text| text.parse::<f64>().ok()) {
             point[1] = format!("{value:.9e}").into();
         }
@@ -66,18 +101,28 @@ fn rounded(answer: &Value) -> Value {
 
 /// The spans of a trace.
 async fn trace(server: &Server, id: &str) -> Result<Value> {
-    let answer = server.http().get(server.url(&format!("/api/traces/{id}"))).send().await?;
+    let answer = server
+        .http()
+        .get(server.url(&format!("/api/traces/{id}")))
+        .send()
+        .await?;
     let trace: Value = answer.json().await.with_context(|| format!("trace {id}"))?;
     let list = |value: &Value, key: &str| value[key].as_array().cloned().unwrap_or_default();
-    let scopes = list(&trace, "resourceSpans").into_iter().flat_map(|resource| list(&resource, "scopeSpans"));
-    spans(Some(&scopes.flat_map(|scope| list(&scope, "spans")).collect()))
+    let scopes = list(&trace, "resourceSpans")
+        .into_iter()
+        .flat_map(|resource| list(&resource, "scopeSpans"));
+    spans(Some(
+        &scopes.flat_map(|scope| list(&scope, "spans")).collect(),
+    ))
 }
 
 /// Maps span ids to spans. `expected.json` stores each span as a JSON string.
 fn spans(spans: Option<&Vec<Value>>) -> Result<Value> {
     let mut by_id = BTreeMap::new();
     for span in spans.context("no spans")? {
-        let span: Value = span.as_str().map_or_else(|| Ok(span.clone()), serde_json::from_str)?;
+        let span: Value = span
+            .as_str()
+            .map_or_else(|| Ok(span.clone()), serde_json::from_str)?;
         by_id.insert(span["spanId"].to_string(), span);
     }
     Ok(json!(by_id))
@@ -86,7 +131,9 @@ fn spans(spans: Option<&Vec<Value>>) -> Result<Value> {
 #[tokio::test(flavor = "multi_thread")]
 async fn data_of_every_release_is_opened_whole() -> Result<()> {
     for archive in released("data-")? {
-        opened_whole(&archive).await.with_context(|| archive.display().to_string())?;
+        opened_whole(&archive)
+            .await
+            .with_context(|| archive.display().to_string())?;
     }
     Ok(())
 }
@@ -97,7 +144,12 @@ async fn opened_whole(archive: &Path) -> Result<()> {
     let data = server.data_dir();
     fs::remove_dir_all(&data)?;
     let mut unpack = Command::new("tar");
-    unpack.arg("--extract").arg("--file").arg(archive).arg("--directory").arg(data.parent().context("no parent")?);
+    unpack
+        .arg("--extract")
+        .arg("--file")
+        .arg(archive)
+        .arg("--directory")
+        .arg(data.parent().context("no parent")?);
     ensure!(unpack.status()?.success(), "tar failed");
     let expected: Value = serde_json::from_slice(&fs::read(data.join("expected.json"))?)?;
 
@@ -105,8 +157,17 @@ async fn opened_whole(archive: &Path) -> Result<()> {
     ensure!(verified.contains("damaged: 0"), "{verified}");
     server.restart().await?;
     ask(&server, &expected, "after opening").await?;
-    let limits: Value = server.http().get(server.url("/admin/limits")).send().await?.json().await?;
-    ensure!(limits["overrides"]["shop"]["logs_rate"] == 4e6, "the limits of the tenant shop are lost: {limits}");
+    let limits: Value = server
+        .http()
+        .get(server.url("/admin/limits"))
+        .send()
+        .await?
+        .json()
+        .await?;
+    ensure!(
+        limits["overrides"]["shop"]["logs_rate"] == 4e6,
+        "the limits of the tenant shop are lost: {limits}"
+    );
     server.flush().await?;
     ask(&server, &expected, "after a flush").await?;
     server.compact().await?;
@@ -124,18 +185,36 @@ async fn everything_that_a_release_offered_is_still_offered() -> Result<()> {
     let defaults: Value = serde_yaml_ng::from_str(&run(&["config", "show"]).await?)?;
     keys(&mut offered, "", &defaults);
     let rights = run(&["config", "rights"]).await?;
-    offered.extend(rights.lines().filter_map(|line| Some(format!("route: {}", line.split_whitespace().last()?))));
+    offered.extend(
+        rights
+            .lines()
+            .filter_map(|line| Some(format!("route: {}", line.split_whitespace().last()?))),
+    );
     metrics_and_columns(&mut offered).await?;
 
     // Write the list of this version's interfaces. Each release adds this file to `tests/released`.
     let surface = Path::new(env!("CARGO_TARGET_TMPDIR")).join("surface.txt");
-    fs::write(&surface, offered.iter().map(|line| format!("{line}\n")).collect::<String>())?;
+    fs::write(
+        &surface,
+        offered
+            .iter()
+            .map(|line| format!("{line}\n"))
+            .collect::<String>(),
+    )?;
     println!("this version's surface is in {}", surface.display());
 
     for file in released("surface-")? {
         let text = fs::read_to_string(&file)?;
-        let missing: Vec<&str> = text.lines().filter(|line| !offered.contains(*line)).collect();
-        ensure!(missing.is_empty(), "{} has what is not offered any more:\n{}", file.display(), missing.join("\n"));
+        let missing: Vec<&str> = text
+            .lines()
+            .filter(|line| !offered.contains(*line))
+            .collect();
+        ensure!(
+            missing.is_empty(),
+            "{} has what is not offered any more:\n{}",
+            file.display(),
+            missing.join("\n")
+        );
     }
     Ok(())
 }
@@ -148,14 +227,30 @@ async fn run(args: &[&str]) -> Result<String> {
 /// Adds a command, its flags and its subcommands to `offered`, as `--help` lists them.
 async fn commands(offered: &mut BTreeSet<String>, command: &[&str]) -> Result<()> {
     let help = run(&[command, &["--help"]].concat()).await?;
-    let name = if command.is_empty() { "bonghwa".to_owned() } else { command.join(" ") };
+    let name = if command.is_empty() {
+        "bonghwa".to_owned()
+    } else {
+        command.join(" ")
+    };
     offered.insert(format!("flag: {name} "));
     // Flags are indented by two spaces, or by six where they have no short form.
-    let flags = help.lines().filter(|line| line.starts_with("  -") || line.starts_with("      --"));
-    let flags = flags.filter_map(|line| line.split([' ', ',', '=']).find(|word| word.starts_with("--")));
+    let flags = help
+        .lines()
+        .filter(|line| line.starts_with("  -") || line.starts_with("      --"));
+    let flags = flags.filter_map(|line| {
+        line.split([' ', ',', '='])
+            .find(|word| word.starts_with("--"))
+    });
     offered.extend(flags.map(|flag| format!("flag: {name} {flag}")));
-    let below = help.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
-    for below in below.filter_map(|line| line.split_whitespace().next()).filter(|below| *below != "help") {
+    let below = help
+        .lines()
+        .skip_while(|line| *line != "Commands:")
+        .skip(1)
+        .take_while(|line| !line.is_empty());
+    for below in below
+        .filter_map(|line| line.split_whitespace().next())
+        .filter(|below| *below != "help")
+    {
         Box::pin(commands(offered, &[command, &[below]].concat())).await?;
     }
     Ok(())
@@ -164,14 +259,18 @@ async fn commands(offered: &mut BTreeSet<String>, command: &[&str]) -> Result<()
 /// Adds the configuration keys to `offered`, each prefixed with its section.
 fn keys(offered: &mut BTreeSet<String>, section: &str, value: &Value) {
     for (key, value) in value.as_object().into_iter().flatten() {
-        let key = if section.is_empty() { key.clone() } else { format!("{section}.{key}") };
+        let key = if section.is_empty() {
+            key.clone()
+        } else {
+            format!("{section}.{key}")
+        };
         offered.insert(format!("config: {key}"));
         keys(offered, &key, value);
     }
 }
 
-/// These metrics appear in `/metrics` only after events that the test does not cause. So the test only checks that the
-/// program contains their names.
+/// These metrics appear in `/metrics` only after events that the test does not cause. So the test
+/// only checks that the program contains their names.
 const RARE: [&str; 13] = [
     "bonghwa_auth_file_broken",
     "bonghwa_auth_refused_total",
@@ -188,15 +287,14 @@ const RARE: [&str; 13] = [
     "bonghwa_scraper_skipped_scrapes_total",
 ];
 
-/// Adds a server's metric names and SQL columns to `offered`. The server first receives, scrapes, flushes, compacts and
-/// queries data, so that its metrics appear.
+/// Adds a server's metric names and SQL columns to `offered`. The server first receives, scrapes,
+/// flushes, compacts and queries data, so that its metrics appear.
 async fn metrics_and_columns(offered: &mut BTreeSet<String>) -> Result<()> {
     let target = Pages::start().await?;
     target.set("/metrics", "text/plain", "a 1\n");
     let dir = tempfile::tempdir()?;
     let scrape = dir.path().join("scrape.yml");
-    let job =
-        json!({ "job_name": "a", "scrape_interval": "1s", "static_configs": [{ "targets": [target.address()] }] });
+    let job = json!({ "job_name": "a", "scrape_interval": "1s", "static_configs": [{ "targets": [target.address()] }] });
     fs::write(&scrape, json!({ "scrape_configs": [job] }).to_string())?;
     let mut server = Server::start_with(
         Store::Local,
@@ -207,11 +305,16 @@ async fn metrics_and_columns(offered: &mut BTreeSet<String>) -> Result<()> {
         ],
     )
     .await?;
-    // The first record is a day old and gets its own block, so that compaction has work. The second record is rejected.
+    // The first record is a day old and gets its own block, so that compaction has work. The second
+    // record is rejected.
     for time in [Generator::now() - 86_400_000_000_000, u64::MAX] {
-        let log =
-            json!({ "resourceLogs": [{ "scopeLogs": [{ "logRecords": [{ "timeUnixNano": time.to_string() }] }] }] });
-        server.http().post(server.url("/v1/logs")).json(&log).send().await?;
+        let log = json!({ "resourceLogs": [{ "scopeLogs": [{ "logRecords": [{ "timeUnixNano": time.to_string() }] }] }] });
+        server
+            .http()
+            .post(server.url("/v1/logs"))
+            .json(&log)
+            .send()
+            .await?;
         server.flush().await?;
     }
     Data::new(seed::draw("released")).send(&server).await?;
@@ -226,13 +329,30 @@ async fn metrics_and_columns(offered: &mut BTreeSet<String>) -> Result<()> {
     let columns = "SELECT table_name, column_name FROM information_schema.columns";
     for row in server.sql().rows(columns).await? {
         let name = |key: &str| row[key].as_str().map(str::to_owned).context("no name");
-        offered.insert(format!("sql: {}.{}", name("table_name")?, name("column_name")?));
+        offered.insert(format!(
+            "sql: {}.{}",
+            name("table_name")?,
+            name("column_name")?
+        ));
     }
-    let own = server.http().get(server.url("/metrics")).send().await?.text().await?;
-    let types = own.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next());
+    let own = server
+        .http()
+        .get(server.url("/metrics"))
+        .send()
+        .await?
+        .text()
+        .await?;
+    let types = own
+        .lines()
+        .filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next());
     offered.extend(types.map(|name| format!("metric: {name}")));
     for name in RARE {
-        if Command::new("grep").args(["--quiet", "--fixed-strings", name]).arg(tools::bonghwa()?).status()?.success() {
+        if Command::new("grep")
+            .args(["--quiet", "--fixed-strings", name])
+            .arg(tools::bonghwa()?)
+            .status()?
+            .success()
+        {
             offered.insert(format!("metric: {name}"));
         }
     }

@@ -1,4 +1,5 @@
-//! SQL over HTTP is read-only, explains errors in a query, and stops queries that would never finish.
+//! SQL over HTTP is read-only, explains errors in a query, and stops queries that would never
+//! finish.
 
 use std::time::{Duration, Instant};
 
@@ -34,24 +35,44 @@ const REFUSED: [(&str, u16, &str); 38] = [
     ("ALTER TABLE logs ADD COLUMN x INT", 400, "ALTER"),
     ("CREATE TABLE t AS SELECT 1", 400, "CREATE"),
     ("CREATE VIEW v AS SELECT * FROM logs", 400, "CREATE"),
-    ("CREATE EXTERNAL TABLE t STORED AS CSV LOCATION '/etc/passwd'", 400, "CREATE"),
-    ("CREATE FUNCTION f(x INT) RETURNS INT RETURN x", 400, "CREATE"),
+    (
+        "CREATE EXTERNAL TABLE t STORED AS CSV LOCATION '/etc/passwd'",
+        400,
+        "CREATE",
+    ),
+    (
+        "CREATE FUNCTION f(x INT) RETURNS INT RETURN x",
+        400,
+        "CREATE",
+    ),
     ("COPY logs TO '/tmp/out.parquet'", 400, "COPY"),
     ("COPY (SELECT 1) TO 'out.csv' STORED AS CSV", 400, "COPY"),
     ("SET datafusion.execution.batch_size = 1", 400, "SET"),
     ("RESET datafusion.execution.batch_size", 400, "RESET"),
     ("PREPARE p AS SELECT 1", 400, "PREPARE"),
-    ("MERGE INTO logs USING spans ON true WHEN MATCHED THEN DELETE", 400, "MERGE"),
+    (
+        "MERGE INTO logs USING spans ON true WHEN MATCHED THEN DELETE",
+        400,
+        "MERGE",
+    ),
     ("EXPLAIN INSERT INTO logs SELECT * FROM logs", 400, "INSERT"),
     ("EXPLAIN ANALYZE CREATE TABLE t AS SELECT 1", 400, "CREATE"),
-    ("WITH x AS (SELECT 1) INSERT INTO logs SELECT * FROM x", 400, "INSERT"),
+    (
+        "WITH x AS (SELECT 1) INSERT INTO logs SELECT * FROM x",
+        400,
+        "INSERT",
+    ),
     ("SELECT 1; DROP TABLE logs", 400, "one at a time"),
     ("BEGIN", 400, ""),
     ("SELECT * INTO t FROM logs", 400, "INTO"),
     // Attempts to read files on the server.
     ("SELECT * FROM '/etc/passwd'", 400, "/etc/passwd"),
     ("SELECT * FROM read_csv('/etc/passwd')", 400, "read_csv"),
-    ("SELECT * FROM read_parquet('x.parquet')", 400, "read_parquet"),
+    (
+        "SELECT * FROM read_parquet('x.parquet')",
+        400,
+        "read_parquet",
+    ),
     // Mistakes.
     ("", 400, "empty"),
     ("  -- nothing", 400, "empty"),
@@ -74,12 +95,18 @@ async fn only_reads() -> Result<()> {
         let answer = server.sql().ask(query, "application/json").await?;
         let text = answer.text();
         if answer.status != status || !text.contains(word) || text.trim().is_empty() {
-            failures.push(format!("{query}\n  answers {}: {text}\n  instead of {status} with {word:?}", answer.status));
+            failures.push(format!(
+                "{query}\n  answers {}: {text}\n  instead of {status} with {word:?}",
+                answer.status
+            ));
         }
     }
     ensure!(failures.is_empty(), "{}", failures.join("\n"));
     for table in ["logs", "spans", "metrics"] {
-        let count = server.sql().integer(&format!("SELECT count(*) FROM {table}")).await?;
+        let count = server
+            .sql()
+            .integer(&format!("SELECT count(*) FROM {table}"))
+            .await?;
         ensure!(count == ROWS as i64, "{table}: {count}");
     }
     server.check_alive()?;
@@ -105,7 +132,10 @@ async fn reads() -> Result<()> {
         let rows = server.sql().rows(query).await?;
         ensure!(!rows.is_empty(), "no rows: {query}");
     }
-    let none = server.sql().rows("SELECT * FROM logs WHERE service_name = 'nobody'").await?;
+    let none = server
+        .sql()
+        .rows("SELECT * FROM logs WHERE service_name = 'nobody'")
+        .await?;
     ensure!(none.is_empty(), "{none:?}");
     server.stop().await
 }
@@ -115,23 +145,51 @@ async fn every_format_holds_the_same_rows() -> Result<()> {
     let mut server = server(&[]).await?;
     let query = "SELECT time, body, severity_number, attributes FROM logs ORDER BY time LIMIT 50";
     let rows = server.sql().rows(query).await?;
-    ensure!(rows.len() == 50 && rows[0]["attributes"]["record.id"] == "r0", "{:?}", rows[0]);
+    ensure!(
+        rows.len() == 50 && rows[0]["attributes"]["record.id"] == "r0",
+        "{:?}",
+        rows[0]
+    );
 
     let lines = server.sql().ask(query, "application/x-ndjson").await?;
-    ensure!(lines.content_type == "application/x-ndjson", "{}", lines.content_type);
-    let parsed = lines.text().lines().map(serde_json::from_str).collect::<Result<Vec<Value>, _>>()?;
+    ensure!(
+        lines.content_type == "application/x-ndjson",
+        "{}",
+        lines.content_type
+    );
+    let parsed = lines
+        .text()
+        .lines()
+        .map(serde_json::from_str)
+        .collect::<Result<Vec<Value>, _>>()?;
     ensure!(parsed == rows, "NDJSON differs from JSON");
 
     let csv = server.sql().ask(query, "text/csv").await?;
-    ensure!(csv.content_type.starts_with("text/csv"), "{}", csv.content_type);
+    ensure!(
+        csv.content_type.starts_with("text/csv"),
+        "{}",
+        csv.content_type
+    );
     let text = csv.text();
-    ensure!(text.lines().count() == 51 && text.starts_with("time,body,severity_number,attributes"), "{text}");
+    ensure!(
+        text.lines().count() == 51 && text.starts_with("time,body,severity_number,attributes"),
+        "{text}"
+    );
 
     // If the client accepts any format, the response is JSON.
     let any = server.sql().ask(query, "*/*").await?;
-    ensure!(any.content_type == "application/json", "{}", any.content_type);
+    ensure!(
+        any.content_type == "application/json",
+        "{}",
+        any.content_type
+    );
     let other = server.sql().ask(query, "image/png").await?;
-    ensure!(other.status == 406 && other.text().contains("text/csv"), "{}: {}", other.status, other.text());
+    ensure!(
+        other.status == 406 && other.text().contains("text/csv"),
+        "{}: {}",
+        other.status,
+        other.text()
+    );
     server.stop().await
 }
 
@@ -146,13 +204,24 @@ async fn wrong_requests_are_told_what_is_wrong() -> Result<()> {
         (r#"{"sql": "SELECT 1"}"#, "query"),
         (r#"{"query": "SELECT 1""#, ""),
     ] {
-        let request = server.http().post(server.url("/api/v1/sql")).header("content-type", "application/json");
+        let request = server
+            .http()
+            .post(server.url("/api/v1/sql"))
+            .header("content-type", "application/json");
         let answer = request.body(body).send().await?;
         let status = answer.status();
         let text = answer.text().await?;
-        ensure!(status == 400 && text.contains(word) && !text.is_empty(), "{body}: {status}: {text}");
+        ensure!(
+            status == 400 && text.contains(word) && !text.is_empty(),
+            "{body}: {status}: {text}"
+        );
     }
-    let put = server.http().put(server.url("/api/v1/sql")).body("{}").send().await?;
+    let put = server
+        .http()
+        .put(server.url("/api/v1/sql"))
+        .body("{}")
+        .send()
+        .await?;
     ensure!(put.status() == 405, "PUT: {}", put.status());
     server.stop().await
 }
@@ -162,7 +231,10 @@ async fn monstrous_queries_do_not_harm_the_server() -> Result<()> {
     let mut server = server(&[]).await?;
     let deep = format!("SELECT {}1{}", "(".repeat(50_000), ")".repeat(50_000));
     let wide = format!("SELECT {} FROM logs", vec!["body"; 20_000].join(", "));
-    let ors = format!("SELECT count(*) FROM logs WHERE {}", vec!["severity_number = 1"; 20_000].join(" OR "));
+    let ors = format!(
+        "SELECT count(*) FROM logs WHERE {}",
+        vec!["severity_number = 1"; 20_000].join(" OR ")
+    );
     let unions = vec!["SELECT 1"; 5_000].join(" UNION ALL ");
     for query in [deep, wide, ors, unions] {
         let answer = server.sql().ask(&query, "application/json").await?;
@@ -171,8 +243,8 @@ async fn monstrous_queries_do_not_harm_the_server() -> Result<()> {
         ensure!(fine, "{start}...: {}: {}", answer.status, answer.text());
         server.check_alive().context(start)?;
     }
-    // The server rejects the body before it reads it. A client that is still sending may see a closed connection
-    // instead.
+    // The server rejects the body before it reads it. A client that is still sending may see a
+    // closed connection instead.
     let long = format!("SELECT '{}'", "x".repeat(50_000_000));
     if let Ok(answer) = server.sql().ask(&long, "application/json").await {
         ensure!(answer.status == 413, "{}: {}", answer.status, answer.text());
@@ -184,7 +256,11 @@ async fn monstrous_queries_do_not_harm_the_server() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn endless_and_greedy_queries_end() -> Result<()> {
-    let mut server = server(&[("BONGHWA_QUERY__TIMEOUT", "2s"), ("BONGHWA_QUERY__MEMORY_BYTES", "64MiB")]).await?;
+    let mut server = server(&[
+        ("BONGHWA_QUERY__TIMEOUT", "2s"),
+        ("BONGHWA_QUERY__MEMORY_BYTES", "64MiB"),
+    ])
+    .await?;
     let endless = [
         "WITH RECURSIVE t AS (SELECT 1 AS n UNION ALL SELECT n + 1 FROM t) SELECT count(*) FROM t",
         "SELECT count(*) FROM logs a, logs b, logs c, logs d WHERE a.body || b.body < c.body || d.body",
@@ -195,11 +271,19 @@ async fn endless_and_greedy_queries_end() -> Result<()> {
         let took = began.elapsed();
         let text = answer.text();
         ensure!(answer.status == 422, "{query}: {}: {text}", answer.status);
-        ensure!(took < Duration::from_secs(20), "{query} was stopped only after {took:?}");
+        ensure!(
+            took < Duration::from_secs(20),
+            "{query} was stopped only after {took:?}"
+        );
     }
     let greedy = "SELECT a.body || b.body AS x FROM logs a, logs b, spans c ORDER BY x DESC";
     let answer = server.sql().ask(greedy, "application/json").await?;
-    ensure!(answer.status == 422, "{greedy}: {}: {}", answer.status, answer.text());
+    ensure!(
+        answer.status == 422,
+        "{greedy}: {}: {}",
+        answer.status,
+        answer.text()
+    );
     let peak = server.memory()?.peak;
     ensure!(peak < 1 << 30, "the server took {} MiB", peak >> 20);
     // The server must still answer queries.

@@ -1,5 +1,6 @@
-//! The metrics of one service arrive in three ways: Bonghwa scrapes them, a real Prometheus scrapes and forwards them,
-//! and the OpenTelemetry SDK pushes them. Queries must give the same results for all three.
+//! The metrics of one service arrive in three ways: Bonghwa scrapes them, a real Prometheus scrapes
+//! and forwards them, and the OpenTelemetry SDK pushes them. Queries must give the same results for
+//! all three.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,9 +12,9 @@ use serde_json::Value;
 
 const DEADLINE: Duration = Duration::from_secs(60);
 const WAYS: [&str; 3] = ["scraped", "written", "pushed"];
-/// Queries on the service's metrics. `JOB` stands for the job name, which shows how the metrics arrived. The queries
-/// group by labels that all three jobs have. Scraped series have scope labels, but pushed series have them only if the
-/// configuration enables it.
+/// Queries on the service's metrics. `JOB` stands for the job name, which shows how the metrics
+/// arrived. The queries group by labels that all three jobs have. Scraped series have scope labels,
+/// but pushed series have them only if the configuration enables it.
 const SHOP: [&str; 14] = [
     "sum by (code, http_route) (shop_requests_total{job='JOB'})",
     "count by (__name__) ({job='JOB', __name__=~'shop_.+'})",
@@ -49,11 +50,16 @@ scrape_configs:
     )
 }
 
-/// Returns a query's values by label set, without the `job` and `instance` labels. Normalizes the numbers in `le`,
-/// because Prometheus 3 writes `1.0` where older versions write `1`.
+/// Returns a query's values by label set, without the `job` and `instance` labels. Normalizes the
+/// numbers in `le`, because Prometheus 3 writes `1.0` where older versions write `1`.
 async fn ask(server: &Server, query: &str, job: &str) -> Result<BTreeMap<String, f64>> {
     let query = query.replace("JOB", job);
-    let asked = server.http().post(server.url("/api/v1/query")).form(&[("query", &query)]).send().await?;
+    let asked = server
+        .http()
+        .post(server.url("/api/v1/query"))
+        .form(&[("query", &query)])
+        .send()
+        .await?;
     let (status, text) = (asked.status(), asked.text().await?);
     ensure!(status.is_success(), "{query} answers {status}: {text}");
     let answer: Value = serde_json::from_str(&text)?;
@@ -61,9 +67,15 @@ async fn ask(server: &Server, query: &str, job: &str) -> Result<BTreeMap<String,
     for one in answer["data"]["result"].as_array().into_iter().flatten() {
         let mut labels = one["metric"].as_object().cloned().unwrap_or_default();
         labels.retain(|name, _| !["job", "instance"].contains(&name.as_str()));
-        let bound = labels.get("le").and_then(Value::as_str).and_then(|le| le.parse::<f64>().ok());
+        let bound = labels
+            .get("le")
+            .and_then(Value::as_str)
+            .and_then(|le| le.parse::<f64>().ok());
         labels.extend(bound.map(|bound| ("le".to_owned(), bound.to_string().into())));
-        let value = one["value"][1].as_str().and_then(|value| value.parse().ok()).unwrap_or(f64::NAN);
+        let value = one["value"][1]
+            .as_str()
+            .and_then(|value| value.parse().ok())
+            .unwrap_or(f64::NAN);
         values.insert(Value::from(labels).to_string(), value);
     }
     Ok(values)
@@ -71,17 +83,25 @@ async fn ask(server: &Server, query: &str, job: &str) -> Result<BTreeMap<String,
 
 /// Waits until a query gives the same non-empty result for all jobs.
 async fn same(server: &Server, query: &str, jobs: &[String]) -> Result<()> {
-    wait::until(&format!("{query} is the same for {jobs:?}"), DEADLINE, || async {
-        let mut answers = Vec::new();
-        for job in jobs {
-            answers.push(ask(server, query, job).await.map_err(|error| error.to_string())?);
-        }
-        let first = &answers[0];
-        match !first.is_empty() && answers.iter().all(|answer| answer == first) {
-            true => Ok(()),
-            false => Err(format!("{answers:#?}")),
-        }
-    })
+    wait::until(
+        &format!("{query} is the same for {jobs:?}"),
+        DEADLINE,
+        || async {
+            let mut answers = Vec::new();
+            for job in jobs {
+                answers.push(
+                    ask(server, query, job)
+                        .await
+                        .map_err(|error| error.to_string())?,
+                );
+            }
+            let first = &answers[0];
+            match !first.is_empty() && answers.iter().all(|answer| answer == first) {
+                true => Ok(()),
+                false => Err(format!("{answers:#?}")),
+            }
+        },
+    )
     .await
 }
 
@@ -95,7 +115,10 @@ async fn the_same_queries_give_the_same_answers_through_all_ways() -> Result<()>
     let server = Server::start_with(Store::Local, &[("BONGHWA_SCRAPE__CONFIG", &path)]).await?;
     let shop = Exporter::shop(&server.otlp_http(), "one").await?;
     // The server reloads this file when it changes.
-    std::fs::write(&config, configuration("scraped", shop.address(), node.address()))?;
+    std::fs::write(
+        &config,
+        configuration("scraped", shop.address(), node.address()),
+    )?;
     let write = server.url("/api/v1/write");
     let prometheus = Prometheus::start(
         |_| {
@@ -106,10 +129,17 @@ async fn the_same_queries_give_the_same_answers_through_all_ways() -> Result<()>
     )
     .await?;
     for query in SHOP {
-        same(&server, query, &WAYS.map(str::to_owned)).await.map_err(|e| e.context(prometheus.log_tail()))?;
+        same(&server, query, &WAYS.map(str::to_owned))
+            .await
+            .map_err(|e| e.context(prometheus.log_tail()))?;
     }
     for query in NODE {
-        same(&server, query, &["scraped-node".into(), "written-node".into()]).await?;
+        same(
+            &server,
+            query,
+            &["scraped-node".into(), "written-node".into()],
+        )
+        .await?;
     }
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! Tests TLS between the processes of a cluster. Every connection needs a certificate from the cluster's certificate
-//! authority. A rejected node must report the reason.
+//! Tests TLS between the processes of a cluster. Every connection needs a certificate from the
+//! cluster's certificate authority. A rejected node must report the reason.
 
 use std::path::Path;
 
@@ -23,9 +23,17 @@ struct Guarded {
 impl Guarded {
     async fn start() -> Result<Self> {
         let dir = tempfile::Builder::new().prefix("bonghwa-tls-").tempdir()?;
-        let (own, other) = (Authority::new("the cluster")?, Authority::new("a stranger")?);
+        let (own, other) = (
+            Authority::new("the cluster")?,
+            Authority::new("a stranger")?,
+        );
         let nodes = Nodes::start(&own.issue(dir.path(), &own)?.flags()).await?;
-        Ok(Guarded { nodes, own, other, dir })
+        Ok(Guarded {
+            nodes,
+            own,
+            other,
+            dir,
+        })
     }
 
     fn dir(&self) -> &Path {
@@ -33,7 +41,8 @@ impl Guarded {
     }
 }
 
-/// Asks the node at an address for its identity. `shows` says whether the client presents its certificate.
+/// Asks the node at an address for its identity. `shows` says whether the client presents its
+/// certificate.
 async fn identify(files: &Files, address: &str, shows: bool) -> Result<()> {
     let stream = files.connect(address, shows).await?;
     let outcome = grpc::call_over(stream, address, IDENTIFY, &[], &[]).await?;
@@ -43,7 +52,10 @@ async fn identify(files: &Files, address: &str, shows: bool) -> Result<()> {
 
 /// Checks that the node rejects an [`identify`] call from this client.
 async fn refused(files: &Files, address: &str, shows: bool) -> Result<()> {
-    ensure!(identify(files, address, shows).await.is_err(), "{files:?} got in at {address}");
+    ensure!(
+        identify(files, address, shows).await.is_err(),
+        "{files:?} got in at {address}"
+    );
     Ok(())
 }
 
@@ -52,10 +64,18 @@ async fn a_cluster_writes_and_answers_over_tls() -> Result<()> {
     let guarded = Guarded::start().await?;
     let mut generator = Generator::new(seed::draw("tls"), 0, Generator::now());
     guarded.nodes.write(&mut generator, 100).await?;
-    ensure!(guarded.nodes.found().await? == [100; 3], "in tails: {:?}", guarded.nodes.found().await?);
+    ensure!(
+        guarded.nodes.found().await? == [100; 3],
+        "in tails: {:?}",
+        guarded.nodes.found().await?
+    );
     guarded.nodes.flush().await?;
     guarded.nodes.write(&mut generator, 50).await?;
-    ensure!(guarded.nodes.found().await? == [150; 3], "in blocks and tails: {:?}", guarded.nodes.found().await?);
+    ensure!(
+        guarded.nodes.found().await? == [150; 3],
+        "in blocks and tails: {:?}",
+        guarded.nodes.found().await?
+    );
     guarded.nodes.stop().await
 }
 
@@ -68,9 +88,11 @@ async fn callers_without_a_certificate_of_the_authority_are_refused() -> Result<
         let address = node.grpc();
         identify(&member, &address, true).await?;
 
-        // The client may miss the TLS error when the connection breaks, so check the node's log for it.
+        // The client may miss the TLS error when the connection breaks, so check the node's log for
+        // it.
         refused(&member, &address, false).await?;
-        node.says(&["tls accept error", "peer sent no certificates"]).await?;
+        node.says(&["tls accept error", "peer sent no certificates"])
+            .await?;
         refused(&stranger, &address, true).await?;
         node.says(&["tls accept error", "UnknownIssuer"]).await?;
 
@@ -85,19 +107,33 @@ async fn a_node_of_another_authority_cannot_join_and_says_why() -> Result<()> {
     let guarded = Guarded::start().await?;
     for (name, files, says) in [
         // This node does not trust the cluster's certificates.
-        ("distrusting", guarded.own.issue(guarded.dir(), &guarded.other)?, "UnknownIssuer"),
+        (
+            "distrusting",
+            guarded.own.issue(guarded.dir(), &guarded.other)?,
+            "UnknownIssuer",
+        ),
         // The cluster does not trust this node's certificate.
-        ("distrusted", guarded.other.issue(guarded.dir(), &guarded.own)?, "received fatal alert"),
+        (
+            "distrusted",
+            guarded.other.issue(guarded.dir(), &guarded.own)?,
+            "received fatal alert",
+        ),
     ] {
         let mut node = Node::start(name, "querier", &guarded.nodes.joining(&files.flags()))?;
-        // A single connection may report only a broken pipe. So accept the reason from either task that logs it: the
-        // one that waits for meta, or the one that watches meta.
+        // A single connection may report only a broken pipe. So accept the reason from either task
+        // that logs it: the one that waits for meta, or the one that watches meta.
         let line = node.says(&["meta", says]).await?;
         ensure!(line.contains("WARN"), "{line}");
         let ready = node.http().get(node.url("/ready")).send().await?.status();
-        ensure!(ready == StatusCode::SERVICE_UNAVAILABLE, "{name}: /ready answers {ready}");
+        ensure!(
+            ready == StatusCode::SERVICE_UNAVAILABLE,
+            "{name}: /ready answers {ready}"
+        );
         let members = guarded.nodes.members().await?;
-        ensure!(members == ["distributor", "ingester", "meta", "querier"], "{name} is among {members:?}");
+        ensure!(
+            members == ["distributor", "ingester", "meta", "querier"],
+            "{name} is among {members:?}"
+        );
         node.stop().await?;
     }
     // This node does not use TLS at all.

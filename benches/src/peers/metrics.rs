@@ -36,9 +36,14 @@ impl Kind {
     pub fn durability(self) -> Durability {
         let what = match self {
             Kind::Prometheus => "written to its WAL, not fsynced; no block is written in the run",
-            Kind::VictoriaMetrics => "in memory, on disk within seconds, not fsynced; snapshot at the end",
+            Kind::VictoriaMetrics => {
+                "in memory, on disk within seconds, not fsynced; snapshot at the end"
+            }
         };
-        Durability { fsynced: false, what }
+        Durability {
+            fsynced: false,
+            what,
+        }
     }
 
     fn program(self) -> Result<PathBuf> {
@@ -98,7 +103,8 @@ impl Kind {
 /// A running Prometheus or VictoriaMetrics server.
 pub struct MetricStore {
     kind: Kind,
-    // Fields are dropped in order. This one comes before `dir`, so the process ends before its directory is deleted.
+    // Fields are dropped in order. This one comes before `dir`, so the process ends before its
+    // directory is deleted.
     process: Process,
     dir: TempDir,
     http: reqwest::Client,
@@ -107,18 +113,37 @@ pub struct MetricStore {
 
 impl MetricStore {
     pub async fn start(kind: Kind, cores: &'static str) -> Result<MetricStore> {
-        let dir = tempfile::Builder::new().prefix("bonghwa-bench-").tempdir()?;
+        let dir = tempfile::Builder::new()
+            .prefix("bonghwa-bench-")
+            .tempdir()?;
         let port = free_port()?;
         let args = kind.args(dir.path(), port)?;
         let log = dir.path().join("server.log");
-        let mut process = Process::start(Program { name: kind.name(), file: kind.program()?, args, cores, log })?;
-        let http = reqwest::Client::builder().timeout(MERGE).no_proxy().build()?;
+        let mut process = Process::start(Program {
+            name: kind.name(),
+            file: kind.program()?,
+            args,
+            cores,
+            log,
+        })?;
+        let http = reqwest::Client::builder()
+            .timeout(MERGE)
+            .no_proxy()
+            .build()?;
         let health = match kind {
             Kind::Prometheus => "-/ready",
             Kind::VictoriaMetrics => "health",
         };
-        process.ready(&http, &format!("http://127.0.0.1:{port}/{health}"), START).await?;
-        Ok(MetricStore { kind, process, dir, http, port })
+        process
+            .ready(&http, &format!("http://127.0.0.1:{port}/{health}"), START)
+            .await?;
+        Ok(MetricStore {
+            kind,
+            process,
+            dir,
+            http,
+            port,
+        })
     }
 
     pub fn usage(&self) -> Result<Usage> {
@@ -131,11 +156,16 @@ impl MetricStore {
     }
 
     pub async fn send(&self, set: &Set) -> Result<Replay> {
-        let target = Target { port: self.port, path: "/api/v1/write", dialect: Dialect::RemoteWrite };
+        let target = Target {
+            port: self.port,
+            path: "/api/v1/write",
+            dialect: Dialect::RemoteWrite,
+        };
         replay(&target, set).await
     }
 
-    /// Makes VictoriaMetrics write its data to disk. Does nothing for Prometheus, which writes blocks hours later.
+    /// Makes VictoriaMetrics write its data to disk. Does nothing for Prometheus, which writes
+    /// blocks hours later.
     pub async fn flush(&self) -> Result<()> {
         if self.kind == Kind::VictoriaMetrics {
             // `internal/force_flush` leaves parts in memory; a snapshot writes them.
@@ -146,8 +176,14 @@ impl MetricStore {
 
     /// Fails unless the server has counted every sample of the sets.
     pub async fn check(&self, sets: &[Set]) -> Result<()> {
-        let (counted, sent) = (self.metric(self.kind.counter()).await?, sets.iter().map(Set::items).sum::<u64>());
-        ensure!(counted == sent as f64, "{sent} samples were sent, {counted} counted");
+        let (counted, sent) = (
+            self.metric(self.kind.counter()).await?,
+            sets.iter().map(Set::items).sum::<u64>(),
+        );
+        ensure!(
+            counted == sent as f64,
+            "{sent} samples were sent, {counted} counted"
+        );
         Ok(())
     }
 
@@ -178,10 +214,14 @@ impl MetricStore {
         let mut looks = vec![];
         for _ in 0..MERGE.as_secs() {
             seconds.tick().await;
-            let merges = self.metric("vm_active_force_merges").await? + self.metric("vm_active_merges").await?;
+            let merges = self.metric("vm_active_force_merges").await?
+                + self.metric("vm_active_merges").await?;
             let size = directory_size(dir)?;
             looks.push((size, merges == 0.0));
-            if looks.last_chunk::<5>().is_some_and(|last| last.iter().all(|look| *look == (size, true))) {
+            if looks
+                .last_chunk::<5>()
+                .is_some_and(|last| last.iter().all(|look| *look == (size, true)))
+            {
                 return Ok(size);
             }
         }
@@ -191,13 +231,25 @@ impl MetricStore {
     /// Reads one of the server's own metrics, and returns the sum of all its series.
     async fn metric(&self, name: &str) -> Result<f64> {
         let text = self.get("metrics").await?;
-        let mut values = text.lines().filter_map(|line| line.strip_prefix(name)?.rsplit_once(' ')).peekable();
+        let mut values = text
+            .lines()
+            .filter_map(|line| line.strip_prefix(name)?.rsplit_once(' '))
+            .peekable();
         values.peek().with_context(|| format!("no metric {name}"))?;
-        Ok(values.map(|(_, value)| value.parse::<f64>()).sum::<Result<f64, _>>()?)
+        Ok(values
+            .map(|(_, value)| value.parse::<f64>())
+            .sum::<Result<f64, _>>()?)
     }
 
     async fn get(&self, path: &str) -> Result<String> {
-        Ok(self.http.get(self.url(path)).send().await?.error_for_status()?.text().await?)
+        Ok(self
+            .http
+            .get(self.url(path))
+            .send()
+            .await?
+            .error_for_status()?
+            .text()
+            .await?)
     }
 
     /// Returns the HTTP client for the server's API.

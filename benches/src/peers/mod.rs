@@ -1,4 +1,5 @@
-//! The peers: the systems that Bonghwa is compared with. Each runs with the best settings that it normally offers.
+//! The peers: the systems that Bonghwa is compared with. Each runs with the best settings that it
+//! normally offers.
 
 pub mod clickhouse;
 pub mod metrics;
@@ -15,4 +16,7 @@ pub struct Durability {
 }
 
 /// Bonghwa's durability, which the peers are compared with.
-pub const OURS: Durability = Durability { fsynced: true, what: "fsynced in the replicated log" };
+pub const OURS: Durability = Durability {
+    fsynced: true,
+    what: "fsynced in the replicated log",
+};

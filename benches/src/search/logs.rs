@@ -22,7 +22,8 @@ pub const LOGS: Data = Data {
     scans: SCANS,
 };
 
-/// ClickHouse's table: the `Lean` schema of the other benchmarks, plus an index for each searched column.
+/// ClickHouse's table: the `Lean` schema of the other benchmarks, plus an index for each searched
+/// column.
 const TABLE: &str = "(
     time DateTime64(9) CODEC(Delta, ZSTD(1)),
     observed_time DateTime64(9) CODEC(Delta, ZSTD(1)),
@@ -55,8 +56,8 @@ const ALL_LINES: Shape = Shape {
     logsql: "* | stats count() n",
 };
 
-/// Each of these queries matches only three lines, so no server can stop early. The peers do not have to sort the
-/// lines.
+/// Each of these queries matches only three lines, so no server can stop early. The peers do not
+/// have to sort the lines.
 const NEEDLES: &[Shape] = &[
     Shape {
         name: "whole word",
@@ -156,16 +157,35 @@ const SCANS: &[Shape] = &[
 
 fn requests(as_rows: bool) -> Requests {
     Box::new(sets::searchable_logs().map(move |request| {
-        let records = request.resource_logs.iter().flat_map(|pod| pod.scope_logs[0].log_records.last());
-        let last = records.map(|record| record.time_unix_nano).fold(0, u64::max);
-        (if as_rows { rows(&request) } else { request.encode_to_vec() }, last)
+        let records = request
+            .resource_logs
+            .iter()
+            .flat_map(|pod| pod.scope_logs[0].log_records.last());
+        let last = records
+            .map(|record| record.time_unix_nano)
+            .fold(0, u64::max);
+        (
+            if as_rows {
+                rows(&request)
+            } else {
+                request.encode_to_vec()
+            },
+            last,
+        )
     }))
 }
 
 /// Writes the format RowBinary, in the order of the table's columns.
 fn rows(request: &ExportLogsServiceRequest) -> Vec<u8> {
     fn text(value: &Option<AnyValue>) -> &str {
-        if let Some(AnyValue { value: Some(any_value::Value::StringValue(text)) }) = value { text } else { "" }
+        if let Some(AnyValue {
+            value: Some(any_value::Value::StringValue(text)),
+        }) = value
+        {
+            text
+        } else {
+            ""
+        }
     }
     let mut out = Vec::new();
     for pod in &request.resource_logs {
@@ -175,10 +195,17 @@ fn rows(request: &ExportLogsServiceRequest) -> Vec<u8> {
             out.extend(&record.trace_id);
             out.extend(&record.span_id);
             out.push(record.severity_number as u8);
-            let attributes = pod.resource.iter().flat_map(|pod| &pod.attributes).chain(&record.attributes);
+            let attributes = pod
+                .resource
+                .iter()
+                .flat_map(|pod| &pod.attributes)
+                .chain(&record.attributes);
             // Most records lack the last of the seven attributes.
             let attributes = attributes.map(|pair| text(&pair.value)).chain([""]).take(7);
-            for text in [&record.severity_text, text(&record.body)].into_iter().chain(attributes) {
+            for text in [&record.severity_text, text(&record.body)]
+                .into_iter()
+                .chain(attributes)
+            {
                 prost::encoding::encode_varint(text.len() as u64, &mut out);
                 out.extend(text.as_bytes());
             }
@@ -187,18 +214,42 @@ fn rows(request: &ExportLogsServiceRequest) -> Vec<u8> {
     out
 }
 
-/// Runs a query on Bonghwa. In the query, `$all` stands for [`ALL`], and `$range` for the length of the time range.
+/// Runs a query on Bonghwa. In the query, `$all` stands for [`ALL`], and `$range` for the length of
+/// the time range.
 pub async fn ask(server: &Bonghwa, shape: &Shape, end: u64) -> Result<Vec<String>> {
     let nanos = |seconds: u64| seconds * 1_000_000_000;
     let path = match shape.returns {
-        Returns::Lines => format!("query_range?start={BASE_TIME}&end={}&limit=100&direction=backward", nanos(end)),
+        Returns::Lines => format!(
+            "query_range?start={BASE_TIME}&end={}&limit=100&direction=backward",
+            nanos(end)
+        ),
         Returns::Counts => format!("query?time={}", nanos(end)),
-        _ => format!("query_range?start={}&end={}&step=60", nanos(START + 60), nanos(end)),
+        _ => format!(
+            "query_range?start={}&end={}&step=60",
+            nanos(START + 60),
+            nanos(end)
+        ),
     };
-    let query = shape.own.replace("$all", ALL).replace("$range", &format!("{}s", end - START));
-    let request = server.http().get(server.url(&format!("loki/api/v1/{path}"))).query(&[("query", query)]);
-    let answer: Value = serde_json::from_str(&fetch(request.header("cache-control", "no-store")).await?)?;
-    let series = answer["data"]["result"].as_array().context("the answer has no result")?.iter();
-    let entries = series.flat_map(|one| one["values"].as_array().into_iter().flatten().chain(one.get("value")));
+    let query = shape
+        .own
+        .replace("$all", ALL)
+        .replace("$range", &format!("{}s", end - START));
+    let request = server
+        .http()
+        .get(server.url(&format!("loki/api/v1/{path}")))
+        .query(&[("query", query)]);
+    let answer: Value =
+        serde_json::from_str(&fetch(request.header("cache-control", "no-store")).await?)?;
+    let series = answer["data"]["result"]
+        .as_array()
+        .context("the answer has no result")?
+        .iter();
+    let entries = series.flat_map(|one| {
+        one["values"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .chain(one.get("value"))
+    });
     entries.map(|entry| string(entry, "/1")).collect()
 }

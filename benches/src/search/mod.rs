@@ -1,9 +1,10 @@
-//! `bench logs` and `bench traces` measure searches and counts over 20 million records, and compare Bonghwa with
-//! ClickHouse and VictoriaLogs.
+//! `bench logs` and `bench traces` measure searches and counts over 20 million records, and compare
+//! Bonghwa with ClickHouse and VictoriaLogs.
 //!
-//! One server runs at a time. It is restarted before each query, and its files are evicted from the page cache. The
-//! first answer gives the cold time, and the median of the next answers gives the warm time. Searches for rare values
-//! (needles) are also measured on a fresh server with a tenth of the records.
+//! One server runs at a time. It is restarted before each query, and its files are evicted from the
+//! page cache. The first answer gives the cold time, and the median of the next answers gives the
+//! warm time. Searches for rare values (needles) are also measured on a fresh server with a tenth
+//! of the records.
 
 pub mod logs;
 mod servers;
@@ -27,7 +28,8 @@ use crate::{Options, process};
 const PER_REQUEST: usize = 1_000;
 /// How many requests are generated together. ClickHouse gets them in one `INSERT`.
 const BATCH: usize = 100;
-/// A cold query runs this many times, but stops earlier once its runs have taken `COLD_MS` in total.
+/// A cold query runs this many times, but stops earlier once its runs have taken `COLD_MS` in
+/// total.
 const COLD_RUNS: usize = 5;
 const COLD_MS: f64 = 600.0;
 /// A warm query is repeated for this long, unless `--runs` is given.
@@ -62,7 +64,8 @@ pub enum Returns {
     Trace,
     /// At most 20 traces.
     Traces,
-    /// One value per minute. Each value is multiplied by this factor and rounded before answers are compared.
+    /// One value per minute. Each value is multiplied by this factor and rounded before answers are
+    /// compared.
     Steps(f64),
 }
 
@@ -71,8 +74,8 @@ pub struct Shape {
     pub returns: Returns,
     /// The query for Bonghwa: LogQL, TraceQL or a trace id.
     pub own: &'static str,
-    /// The query for ClickHouse. It has no time filter, because the filter would match all rows and only slow
-    /// ClickHouse down. Only the first result column is compared.
+    /// The query for ClickHouse. It has no time filter, because the filter would match all rows and
+    /// only slow ClickHouse down. Only the first result column is compared.
     pub sql: &'static str,
     /// The query for VictoriaLogs, used only for logs. It must name its count column `n`.
     pub logsql: &'static str,
@@ -110,27 +113,49 @@ struct Bench {
 /// Measures, prints the tables and writes the JSON.
 pub async fn run(data: &Data, options: &Options) -> Result<()> {
     process::pin_sender()?;
-    println!("{}; Bonghwa's settings: {}", report::machine(), report::settings());
+    println!(
+        "{}; Bonghwa's settings: {}",
+        report::machine(),
+        report::settings()
+    );
     let mut bench = Bench::default();
-    for (requests, scans) in [(options.requests() * 2, &[][..]), (options.requests() * 20, data.scans)] {
-        let shapes: Vec<_> =
-            data.needles.iter().chain(scans).filter(|shape| shape.name.contains(&options.query)).collect();
+    for (requests, scans) in [
+        (options.requests() * 2, &[][..]),
+        (options.requests() * 20, data.scans),
+    ] {
+        let shapes: Vec<_> = data
+            .needles
+            .iter()
+            .chain(scans)
+            .filter(|shape| shape.name.contains(&options.query))
+            .collect();
         if shapes.is_empty() {
             continue;
         }
         let first = bench.measured.len();
         bench.add::<Bonghwa>(data, requests, &shapes, options).await;
         if !options.no_peers {
-            bench.add::<ClickHouse>(data, requests, &shapes, options).await;
+            bench
+                .add::<ClickHouse>(data, requests, &shapes, options)
+                .await;
         }
         if !options.no_peers && data.signal == Signal::Logs {
-            bench.add::<VictoriaLogs>(data, requests, &shapes, options).await;
+            bench
+                .add::<VictoriaLogs>(data, requests, &shapes, options)
+                .await;
         }
-        println!("\n{} {}s, times as medians\n", requests * PER_REQUEST, data.unit);
+        println!(
+            "\n{} {}s, times as medians\n",
+            requests * PER_REQUEST,
+            data.unit
+        );
         print(data.unit, &bench.measured[first..], &shapes);
     }
     if data.signal == Signal::Logs && "tail".contains(&options.query) {
-        bench.tail = bench.note("tail", tail::measure(if options.quick { 2 } else { 10 }).await);
+        bench.tail = bench.note(
+            "tail",
+            tail::measure(if options.quick { 2 } else { 10 }).await,
+        );
     }
     for missing in &bench.missing {
         println!("not measured: {missing}");
@@ -141,22 +166,45 @@ pub async fn run(data: &Data, options: &Options) -> Result<()> {
 impl Bench {
     /// Records a failure, so that the run can continue.
     fn note<T>(&mut self, what: &str, result: Result<T>) -> Option<T> {
-        result.map_err(|error| self.missing.push(format!("{what}: {error:#}"))).ok()
+        result
+            .map_err(|error| self.missing.push(format!("{what}: {error:#}")))
+            .ok()
     }
 
-    async fn add<S: Server>(&mut self, data: &Data, requests: usize, shapes: &[&Shape], options: &Options) {
-        let (what, began) = (format!("{}, {} {}s", S::NAME, requests * PER_REQUEST, data.unit), Instant::now());
-        let Some((mut server, mut measured, end)) = self.note(&what, load::<S>(data, requests).await) else { return };
+    async fn add<S: Server>(
+        &mut self,
+        data: &Data,
+        requests: usize,
+        shapes: &[&Shape],
+        options: &Options,
+    ) {
+        let (what, began) = (
+            format!("{}, {} {}s", S::NAME, requests * PER_REQUEST, data.unit),
+            Instant::now(),
+        );
+        let Some((mut server, mut measured, end)) =
+            self.note(&what, load::<S>(data, requests).await)
+        else {
+            return;
+        };
         eprintln!("{what}: loaded in {:.0?}", began.elapsed());
         let counted = server.ask(&data.count, end).await.and_then(|count| {
-            let count = count.iter().map(|count| count.parse::<usize>()).sum::<Result<usize, _>>()?;
+            let count = count
+                .iter()
+                .map(|count| count.parse::<usize>())
+                .sum::<Result<usize, _>>()?;
             ensure!(count == measured.records, "the server counts {count}");
             Ok(())
         });
         self.note(&format!("{what}, {}", data.count.name), counted);
         for shape in shapes {
-            let timed = self.note(&format!("{what}, {}", shape.name), time(&mut server, shape, end, options).await);
-            measured.queries.extend(timed.map(|timed| (shape.name, timed)));
+            let timed = self.note(
+                &format!("{what}, {}", shape.name),
+                time(&mut server, shape, end, options).await,
+            );
+            measured
+                .queries
+                .extend(timed.map(|timed| (shape.name, timed)));
         }
         self.measured.push(measured);
     }
@@ -164,10 +212,16 @@ impl Bench {
 
 fn set(signal: Signal, requests: Vec<bytes::Bytes>) -> Set {
     let lanes = LANES.min(requests.len());
-    Set { signal, items_per_request: PER_REQUEST as u64, requests, lanes }
+    Set {
+        signal,
+        items_per_request: PER_REQUEST as u64,
+        requests,
+        lanes,
+    }
 }
 
-/// Starts a server and fills it. Also returns the first whole minute after the last record, in Unix seconds.
+/// Starts a server and fills it. Also returns the first whole minute after the last record, in Unix
+/// seconds.
 async fn load<S: Server>(data: &Data, requests: usize) -> Result<(S, Measured, u64)> {
     let (server, signal, generate) = (S::launch(data).await?, data.signal, data.requests);
     let before = server.usage()?.cpu;
@@ -199,7 +253,12 @@ async fn load<S: Server>(data: &Data, requests: usize) -> Result<(S, Measured, u
     Ok((server, measured, generator.await??))
 }
 
-async fn time<S: Server>(server: &mut S, shape: &Shape, end: u64, options: &Options) -> Result<Timed> {
+async fn time<S: Server>(
+    server: &mut S,
+    shape: &Shape,
+    end: u64,
+    options: &Options,
+) -> Result<Timed> {
     let ask = async |server: &S| {
         let began = Instant::now();
         let mut answer = server.ask(shape, end).await?;
@@ -216,34 +275,68 @@ async fn time<S: Server>(server: &mut S, shape: &Shape, end: u64, options: &Opti
     }
     ensure!(!answer.is_empty(), "the answer is empty");
     let (mut warm, began) = (Vec::new(), Instant::now());
-    while warm.len() < options.runs(1) || (options.runs.is_none() && !options.quick && began.elapsed() < WARM) {
+    while warm.len() < options.runs(1)
+        || (options.runs.is_none() && !options.quick && began.elapsed() < WARM)
+    {
         let (ms, again) = ask(server).await?;
-        ensure!(again == answer, "a warm answer differs from the cold answer");
+        ensure!(
+            again == answer,
+            "a warm answer differs from the cold answer"
+        );
         warm.push(ms);
     }
-    Ok(Timed { cold_ms: Spread::of(cold).median, warm_ms: Spread::of(warm), peak_memory: server.usage()?.peak, answer })
+    Ok(Timed {
+        cold_ms: Spread::of(cold).median,
+        warm_ms: Spread::of(warm),
+        peak_memory: server.usage()?.peak,
+        answer,
+    })
 }
 
 fn print(unit: &str, all: &[Measured], shapes: &[&Shape]) {
     let mut header = vec![("", Align::Left)];
-    header.extend(all.iter().map(|measured| (measured.system.as_str(), Align::Right)));
+    header.extend(
+        all.iter()
+            .map(|measured| (measured.system.as_str(), Align::Right)),
+    );
     let mut table = Table::new(&header);
     let mut row = |name: &str, cell: &dyn Fn(&Measured) -> Option<String>| {
-        let cells = all.iter().map(|measured| cell(measured).unwrap_or_else(|| "not measured".into()));
+        let cells = all
+            .iter()
+            .map(|measured| cell(measured).unwrap_or_else(|| "not measured".into()));
         table.row([name.to_owned()].into_iter().chain(cells));
     };
     let mb = |bytes| format!("{:.0}", report::mb(bytes));
-    row(&format!("{unit}s per CPU-second, with merging"), &|m| Some(report::rate(m.records as f64 / m.cpu_seconds)));
+    row(&format!("{unit}s per CPU-second, with merging"), &|m| {
+        Some(report::rate(m.records as f64 / m.cpu_seconds))
+    });
     row("peak memory of ingest, MB", &|m| Some(mb(m.peak_memory)));
-    row("peak memory of queries, MB", &|m| m.queries.values().map(|timed| timed.peak_memory).max().map(mb));
-    row(&format!("bytes per {unit}"), &|m| Some(format!("{:.1}", m.stored_bytes as f64 / m.records as f64)));
+    row("peak memory of queries, MB", &|m| {
+        m.queries
+            .values()
+            .map(|timed| timed.peak_memory)
+            .max()
+            .map(mb)
+    });
+    row(&format!("bytes per {unit}"), &|m| {
+        Some(format!("{:.1}", m.stored_bytes as f64 / m.records as f64))
+    });
     row("", &|_| Some("cold ms  warm ms".into()));
     for shape in shapes {
-        let first = all.iter().find_map(|measured| measured.queries.get(shape.name));
+        let first = all
+            .iter()
+            .find_map(|measured| measured.queries.get(shape.name));
         row(shape.name, &|measured| {
             let timed = measured.queries.get(shape.name)?;
-            let differs = if timed.answer == first?.answer { "" } else { "(another answer) " };
-            Some(format!("{differs}{:.1} {:8.1}", timed.cold_ms, timed.warm_ms.median))
+            let differs = if timed.answer == first?.answer {
+                ""
+            } else {
+                "(another answer) "
+            };
+            Some(format!(
+                "{differs}{:.1} {:8.1}",
+                timed.cold_ms, timed.warm_ms.median
+            ))
         });
     }
     println!("{}", table.render());

@@ -56,7 +56,9 @@ impl Server for Bonghwa {
     }
 
     async fn insert(&self, batch: &Set) -> Result<()> {
-        self.send(batch, Dialect::Otlp(batch.signal)).await.map(drop)
+        self.send(batch, Dialect::Otlp(batch.signal))
+            .await
+            .map(drop)
     }
 
     async fn merge(&self) -> Result<u64> {
@@ -67,8 +69,12 @@ impl Server for Bonghwa {
 
     async fn ask(&self, shape: &Shape, end: u64) -> Result<Vec<String>> {
         match shape.returns {
-            Returns::Lines | Returns::Counts | Returns::Minutes => logs::ask(self, shape, end).await,
-            Returns::Trace | Returns::Traces | Returns::Steps(_) => traces::ask(self, shape, end).await,
+            Returns::Lines | Returns::Counts | Returns::Minutes => {
+                logs::ask(self, shape, end).await
+            }
+            Returns::Trace | Returns::Traces | Returns::Steps(_) => {
+                traces::ask(self, shape, end).await
+            }
         }
     }
 }
@@ -88,8 +94,17 @@ impl Server for ClickHouse {
     const TAKES_ROWS: bool = true;
 
     async fn launch(data: &Data) -> Result<Self> {
-        let args = ["-c", include_str!("clickhouse.py"), "$data", "$port", data.signal.table(), data.table];
-        Peer::start(Self::NAME, setup::clickhouse()?, &args).await.map(|peer| Self(peer, data.signal.table()))
+        let args = [
+            "-c",
+            include_str!("clickhouse.py"),
+            "$data",
+            "$port",
+            data.signal.table(),
+            data.table,
+        ];
+        Peer::start(Self::NAME, setup::clickhouse()?, &args)
+            .await
+            .map(|peer| Self(peer, data.signal.table()))
     }
 
     async fn version(&self) -> Result<String> {
@@ -107,12 +122,21 @@ impl Server for ClickHouse {
     async fn insert(&self, batch: &Set) -> Result<()> {
         let file = self.0.dir.path().join("rows");
         std::fs::write(&file, batch.requests.concat())?;
-        self.sql(&format!("INSERT INTO {} FROM INFILE '{}' FORMAT RowBinary", self.1, file.display())).await.map(drop)
+        self.sql(&format!(
+            "INSERT INTO {} FROM INFILE '{}' FORMAT RowBinary",
+            self.1,
+            file.display()
+        ))
+        .await
+        .map(drop)
     }
 
     async fn merge(&self) -> Result<u64> {
-        self.sql(&format!("OPTIMIZE TABLE {} FINAL", self.1)).await?;
-        let bytes = self.sql("SELECT sum(bytes_on_disk) FROM system.parts WHERE active AND database = 'bench'").await?;
+        self.sql(&format!("OPTIMIZE TABLE {} FINAL", self.1))
+            .await?;
+        let bytes = self
+            .sql("SELECT sum(bytes_on_disk) FROM system.parts WHERE active AND database = 'bench'")
+            .await?;
         Ok(bytes.concat().parse()?)
     }
 
@@ -133,7 +157,9 @@ impl Server for VictoriaLogs {
             "-retentionPeriod=100y",
             "-search.maxQueryDuration=5m",
         ];
-        Peer::start(Self::NAME, setup::victoria_logs()?, &args).await.map(Self)
+        Peer::start(Self::NAME, setup::victoria_logs()?, &args)
+            .await
+            .map(Self)
     }
 
     async fn version(&self) -> Result<String> {
@@ -149,15 +175,20 @@ impl Server for VictoriaLogs {
     }
 
     async fn insert(&self, batch: &Set) -> Result<()> {
-        let target =
-            Target { port: self.0.port, path: "/insert/opentelemetry/v1/logs", dialect: Dialect::Otlp(batch.signal) };
+        let target = Target {
+            port: self.0.port,
+            path: "/insert/opentelemetry/v1/logs",
+            dialect: Dialect::Otlp(batch.signal),
+        };
         replay(&target, batch).await.map(drop)
     }
 
     async fn merge(&self) -> Result<u64> {
         fetch(self.0.post("internal/force_flush")).await?;
         fetch(self.0.post("internal/force_merge")).await?;
-        let is_busy = |line: &str| line.starts_with("vl_active_") && line.contains("merges") && !line.ends_with(" 0");
+        let is_busy = |line: &str| {
+            line.starts_with("vl_active_") && line.contains("merges") && !line.ends_with(" 0")
+        };
         for _ in 0..DEADLINE.as_secs() {
             // The merge runs in the background.
             tokio::time::sleep(Duration::from_secs(1)).await;
@@ -169,8 +200,14 @@ impl Server for VictoriaLogs {
     }
 
     async fn ask(&self, shape: &Shape, end: u64) -> Result<Vec<String>> {
-        let request = self.0.post(&format!("select/logsql/query?start={START}&end={end}"));
-        let field = if shape.returns == Returns::Lines { "/_msg" } else { "/n" };
+        let request = self
+            .0
+            .post(&format!("select/logsql/query?start={START}&end={end}"));
+        let field = if shape.returns == Returns::Lines {
+            "/_msg"
+        } else {
+            "/n"
+        };
         column(request.query(&[("query", shape.logsql)]), field).await
     }
 }
@@ -187,18 +224,49 @@ struct Peer {
 impl Peer {
     /// Replaces `$data` and `$port` in the arguments, and starts the program.
     async fn start(name: &'static str, file: PathBuf, args: &[&str]) -> Result<Peer> {
-        let (dir, port) = (tempfile::Builder::new().prefix("bonghwa-bench-").tempdir()?, free_port()?);
-        let (data, log) = (dir.path().join("data").display().to_string(), dir.path().join("server.log"));
-        let args = args.iter().map(|arg| arg.replace("$port", &port.to_string()).replace("$data", &data).into());
-        let process = Process::start(Program { name, file, args: args.collect(), cores: SERVER, log })?;
-        let mut peer =
-            Peer { process, dir, http: reqwest::Client::builder().timeout(DEADLINE).no_proxy().build()?, port };
+        let (dir, port) = (
+            tempfile::Builder::new()
+                .prefix("bonghwa-bench-")
+                .tempdir()?,
+            free_port()?,
+        );
+        let (data, log) = (
+            dir.path().join("data").display().to_string(),
+            dir.path().join("server.log"),
+        );
+        let args = args.iter().map(|arg| {
+            arg.replace("$port", &port.to_string())
+                .replace("$data", &data)
+                .into()
+        });
+        let process = Process::start(Program {
+            name,
+            file,
+            args: args.collect(),
+            cores: SERVER,
+            log,
+        })?;
+        let mut peer = Peer {
+            process,
+            dir,
+            http: reqwest::Client::builder()
+                .timeout(DEADLINE)
+                .no_proxy()
+                .build()?,
+            port,
+        };
         peer.ready().await?;
         Ok(peer)
     }
 
     async fn ready(&mut self) -> Result<()> {
-        self.process.ready(&self.http, &format!("http://127.0.0.1:{}/health", self.port), Duration::from_secs(60)).await
+        self.process
+            .ready(
+                &self.http,
+                &format!("http://127.0.0.1:{}/health", self.port),
+                Duration::from_secs(60),
+            )
+            .await
     }
 
     async fn restart_cold(&mut self) -> Result<()> {
@@ -207,7 +275,8 @@ impl Peer {
     }
 
     fn post(&self, path: &str) -> RequestBuilder {
-        self.http.post(format!("http://127.0.0.1:{}/{path}", self.port))
+        self.http
+            .post(format!("http://127.0.0.1:{}/{path}", self.port))
     }
 }
 
@@ -220,10 +289,16 @@ pub async fn fetch(request: RequestBuilder) -> Result<String> {
 
 /// Returns one field of each row of an NDJSON answer.
 async fn column(request: RequestBuilder, pointer: &str) -> Result<Vec<String>> {
-    fetch(request).await?.lines().map(|row| string(&serde_json::from_str(row)?, pointer)).collect()
+    fetch(request)
+        .await?
+        .lines()
+        .map(|row| string(&serde_json::from_str(row)?, pointer))
+        .collect()
 }
 
 pub fn string(row: &Value, pointer: &str) -> Result<String> {
     let found = row.pointer(pointer).and_then(Value::as_str);
-    found.map(str::to_owned).with_context(|| format!("{row} has no string at {pointer}"))
+    found
+        .map(str::to_owned)
+        .with_context(|| format!("{row} has no string at {pointer}"))
 }

@@ -20,13 +20,18 @@ pub const TRACES: Data = Data {
     unit: "span",
     table: TABLE,
     requests,
-    count: shape("count of all spans", Steps(1.0), "{} | count_over_time()", "SELECT count() FROM spans"),
+    count: shape(
+        "count of all spans",
+        Steps(1.0),
+        "{} | count_over_time()",
+        "SELECT count() FROM spans",
+    ),
     needles: NEEDLES,
     scans: SCANS,
 };
 
-/// The types, indexes and order of Jaeger's ClickHouse storage. The columns that would stay empty and the derived tables
-/// are left out, which saves ClickHouse some work.
+/// The types, indexes and order of Jaeger's ClickHouse storage. The columns that would stay empty
+/// and the derived tables are left out, which saves ClickHouse some work.
 const TABLE: &str = "(
     id String, trace_id String, parent_span_id String,
     name String, kind String, status_code String, service_name String, scope_name String,
@@ -39,11 +44,23 @@ const TABLE: &str = "(
 ) ENGINE = MergeTree PARTITION BY toDate(start_time) ORDER BY (service_name, name, toDateTime(start_time))
 SETTINGS old_parts_lifetime = 0";
 
-const fn shape(name: &'static str, returns: Returns, own: &'static str, sql: &'static str) -> Shape {
-    Shape { name, returns, own, sql, logsql: "" }
+const fn shape(
+    name: &'static str,
+    returns: Returns,
+    own: &'static str,
+    sql: &'static str,
+) -> Shape {
+    Shape {
+        name,
+        returns,
+        own,
+        sql,
+        logsql: "",
+    }
 }
 
-/// In all searches, ClickHouse returns only trace ids. Bonghwa also loads each trace to describe it.
+/// In all searches, ClickHouse returns only trace ids. Bonghwa also loads each trace to describe
+/// it.
 const NEEDLES: &[Shape] = &[
     shape(
         "trace by id",
@@ -108,9 +125,21 @@ const SCANS: &[Shape] = &[
 
 fn requests(as_rows: bool) -> Requests {
     Box::new(sets::searchable_spans().map(move |request| {
-        let spans = request.resource_spans.iter().flat_map(|pod| &pod.scope_spans[0].spans);
-        let last = spans.map(|span| span.start_time_unix_nano).fold(0, u64::max);
-        (if as_rows { rows(&request) } else { request.encode_to_vec() }, last)
+        let spans = request
+            .resource_spans
+            .iter()
+            .flat_map(|pod| &pod.scope_spans[0].spans);
+        let last = spans
+            .map(|span| span.start_time_unix_nano)
+            .fold(0, u64::max);
+        (
+            if as_rows {
+                rows(&request)
+            } else {
+                request.encode_to_vec()
+            },
+            last,
+        )
     }))
 }
 
@@ -119,25 +148,43 @@ fn rows(request: &ExportTraceServiceRequest) -> Vec<u8> {
     let mut out = Vec::new();
     let hex = |id: &[u8]| {
         String::from_iter(
-            id.iter().flat_map(|byte| [byte >> 4, byte & 15]).flat_map(|n| char::from_digit(n.into(), 16)),
+            id.iter()
+                .flat_map(|byte| [byte >> 4, byte & 15])
+                .flat_map(|n| char::from_digit(n.into(), 16)),
         )
     };
     for pod in &request.resource_spans {
-        let Some((service, resource)) = pod.resource.as_ref().and_then(|own| own.attributes.split_first()) else {
+        let Some((service, resource)) = pod
+            .resource
+            .as_ref()
+            .and_then(|own| own.attributes.split_first())
+        else {
             continue;
         };
         for span in &pod.scope_spans[0].spans {
-            let status = if span.status.as_ref().is_some_and(|status| status.code == 2) { "Error" } else { "Unset" };
-            for own in
-                [&*hex(&span.span_id), &hex(&span.trace_id), &hex(&span.parent_span_id), &span.name, "server", status]
-            {
+            let status = if span.status.as_ref().is_some_and(|status| status.code == 2) {
+                "Error"
+            } else {
+                "Unset"
+            };
+            for own in [
+                &*hex(&span.span_id),
+                &hex(&span.trace_id),
+                &hex(&span.parent_span_id),
+                &span.name,
+                "server",
+                status,
+            ] {
                 text(&mut out, own);
             }
             value(&mut out, service);
             text(&mut out, "shop");
             out.extend(span.start_time_unix_nano.to_le_bytes());
             out.extend((span.end_time_unix_nano - span.start_time_unix_nano).to_le_bytes());
-            let (ints, texts) = span.attributes.iter().partition(|pair| pair.key == "http.status_code");
+            let (ints, texts) = span
+                .attributes
+                .iter()
+                .partition(|pair| pair.key == "http.status_code");
             for pairs in [ints, texts, Vec::from_iter(resource)] {
                 out.push(pairs.len() as u8);
                 pairs.iter().for_each(|pair| text(&mut out, &pair.key));
@@ -165,17 +212,32 @@ fn value(out: &mut Vec<u8>, pair: &KeyValue) {
 /// Runs a query on Bonghwa. A lookup by trace id has no time range.
 pub async fn ask(server: &Bonghwa, shape: &Shape, end: u64) -> Result<Vec<String>> {
     let (path, lists) = match shape.returns {
-        Trace => (format!("traces/{}", shape.own), &["resourceSpans", "scopeSpans", "spans"][..]),
+        Trace => (
+            format!("traces/{}", shape.own),
+            &["resourceSpans", "scopeSpans", "spans"][..],
+        ),
         Traces => (format!("search?start={START}&end={end}"), &["traces"][..]),
-        _ => (format!("metrics/query_range?start={START}&end={end}&step=60s"), &["series", "samples"][..]),
+        _ => (
+            format!("metrics/query_range?start={START}&end={end}&step=60s"),
+            &["series", "samples"][..],
+        ),
     };
-    let request = server.http().get(server.url(&format!("api/{path}"))).query(&[("q", shape.own)]);
+    let request = server
+        .http()
+        .get(server.url(&format!("api/{path}")))
+        .query(&[("q", shape.own)]);
     let answer: Value = serde_json::from_str(&fetch(request).await?)?;
-    let items = lists
-        .iter()
-        .fold(vec![&answer], |all, list| all.iter().flat_map(|one| one[list].as_array()).flatten().collect());
+    let items = lists.iter().fold(vec![&answer], |all, list| {
+        all.iter()
+            .flat_map(|one| one[list].as_array())
+            .flatten()
+            .collect()
+    });
     let shown = |item: &Value| match shape.returns {
-        Steps(scale) => Ok(format!("{:.0}", item["value"].as_f64().unwrap_or(f64::NAN) * scale)),
+        Steps(scale) => Ok(format!(
+            "{:.0}",
+            item["value"].as_f64().unwrap_or(f64::NAN) * scale
+        )),
         Trace => string(item, "/spanId"),
         _ => Ok(format!("{:0>32}", string(item, "/traceID")?)),
     };

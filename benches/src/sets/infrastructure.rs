@@ -4,8 +4,9 @@ use bonghwa_testkit::generate::{attribute, text};
 use opentelemetry_proto::tonic::common::v1::InstrumentationScope;
 use opentelemetry_proto::tonic::resource::v1::Resource;
 
-pub const SERVICES: [&str; 8] =
-    ["frontend", "cart", "checkout", "payment", "shipping", "currency", "catalog", "accounts"];
+pub const SERVICES: [&str; 8] = [
+    "frontend", "cart", "checkout", "payment", "shipping", "currency", "catalog", "accounts",
+];
 pub const PODS_PER_SERVICE: usize = 12;
 pub const PODS: usize = SERVICES.len() * PODS_PER_SERVICE;
 
@@ -19,7 +20,11 @@ pub fn service(pod: usize) -> &'static str {
 
 /// Returns a pod name in the style of a Kubernetes Deployment.
 pub fn pod_name(pod: usize) -> String {
-    format!("{}-{:05x}", service(pod), pod.wrapping_mul(0x9E37) & 0xF_FFFF)
+    format!(
+        "{}-{:05x}",
+        service(pod),
+        pod.wrapping_mul(0x9E37) & 0xF_FFFF
+    )
 }
 
 pub fn node_name(pod: usize) -> String {
@@ -39,5 +44,8 @@ pub fn resource(pod: usize) -> Resource {
 }
 
 pub fn scope() -> InstrumentationScope {
-    InstrumentationScope { name: "shop".into(), ..Default::default() }
+    InstrumentationScope {
+        name: "shop".into(),
+        ..Default::default()
+    }
 }

@@ -1,5 +1,5 @@
-//! Generates log records. Each has a body from one of 8 templates with random numbers, a severity, two attributes and
-//! random ids.
+//! Generates log records. Each has a body from one of 8 templates with random numbers, a severity,
+//! two attributes and random ids.
 
 use bonghwa_testkit::generate::{attribute, text};
 use bonghwa_testkit::{Signal, seed};
@@ -43,23 +43,44 @@ const ROUTES: [&str; 16] = [
 pub fn logs(requests: usize) -> Set {
     let mut rng = seed::rng(SEED, 1);
     let mut time = BASE_TIME;
-    let requests = (0..requests).map(|_| request(&mut rng, &mut time).encode_to_vec().into()).collect();
-    Set { signal: Signal::Logs, items_per_request: LINES_PER_REQUEST as u64, requests, lanes: LANES }
+    let requests = (0..requests)
+        .map(|_| request(&mut rng, &mut time).encode_to_vec().into())
+        .collect();
+    Set {
+        signal: Signal::Logs,
+        items_per_request: LINES_PER_REQUEST as u64,
+        requests,
+        lanes: LANES,
+    }
 }
 
-/// Like [`logs`], but endless. Every tenth record has a JSON body with a random order id, and a random attribute
-/// `payment.id`. Three records among the first 100,000 share the ids that the benchmark searches for.
+/// Like [`logs`], but endless. Every tenth record has a JSON body with a random order id, and a
+/// random attribute `payment.id`. Three records among the first 100,000 share the ids that the
+/// benchmark searches for.
 pub fn searchable_logs() -> impl Iterator<Item = ExportLogsServiceRequest> {
     let (mut rng, mut orders, mut time) = (seed::rng(SEED, 1), seed::rng(SEED, 100), BASE_TIME);
     (0..).map(move |number| {
         let mut request = request(&mut rng, &mut time);
-        let mut needle = [10, 50, 90].contains(&number).then_some([0x5be1_933d_aa1b_c7f2, 0x7c04_e6d1_58af_29b3]);
-        for record in request.resource_logs.iter_mut().flat_map(|pod| &mut pod.scope_logs[0].log_records).step_by(10) {
+        let mut needle = [10, 50, 90]
+            .contains(&number)
+            .then_some([0x5be1_933d_aa1b_c7f2, 0x7c04_e6d1_58af_29b3]);
+        for record in request
+            .resource_logs
+            .iter_mut()
+            .flat_map(|pod| &mut pod.scope_logs[0].log_records)
+            .step_by(10)
+        {
             let [order, payment]: [u64; 2] = needle.take().unwrap_or_else(|| orders.random());
-            let (status, ms) = (if orders.random_ratio(1, 50) { 503 } else { 200 }, orders.random_range(1..2_000));
-            record.body =
-                Some(text(format!(r#"{{"event":"paid","order":"{order:016x}","status":{status},"ms":{ms}}}"#)));
-            record.attributes.push(attribute("payment.id", text(format!("{payment:016x}"))));
+            let (status, ms) = (
+                if orders.random_ratio(1, 50) { 503 } else { 200 },
+                orders.random_range(1..2_000),
+            );
+            record.body = Some(text(format!(
+                r#"{{"event":"paid","order":"{order:016x}","status":{status},"ms":{ms}}}"#
+            )));
+            record
+                .attributes
+                .push(attribute("payment.id", text(format!("{payment:016x}"))));
         }
         request
     })
@@ -69,7 +90,10 @@ fn request(rng: &mut StdRng, time: &mut u64) -> ExportLogsServiceRequest {
     let mut resource_logs: Vec<ResourceLogs> = (0..PODS_PER_REQUEST)
         .map(|_| ResourceLogs {
             resource: Some(resource(rng.random_range(0..PODS))),
-            scope_logs: vec![ScopeLogs { scope: Some(scope()), ..Default::default() }],
+            scope_logs: vec![ScopeLogs {
+                scope: Some(scope()),
+                ..Default::default()
+            }],
             ..Default::default()
         })
         .collect();
@@ -97,8 +121,14 @@ fn record(rng: &mut StdRng, time: u64) -> LogRecord {
         severity_text: severity_text.into(),
         body: Some(text(body(rng))),
         attributes: vec![
-            attribute("http.route", text(ROUTES[rng.random_range(0..ROUTES.len())])),
-            attribute("client.address", text(format!("10.0.{}.{}", address / 256, address % 256))),
+            attribute(
+                "http.route",
+                text(ROUTES[rng.random_range(0..ROUTES.len())]),
+            ),
+            attribute(
+                "client.address",
+                text(format!("10.0.{}.{}", address / 256, address % 256)),
+            ),
         ],
         trace_id: rng.random::<[u8; 16]>().to_vec(),
         span_id: rng.random::<[u8; 8]>().to_vec(),
@@ -108,7 +138,11 @@ fn record(rng: &mut StdRng, time: u64) -> LogRecord {
 
 fn body(rng: &mut StdRng) -> String {
     let template = rng.random_range(0..8);
-    let (id, ms, small) = (rng.random_range(0..1_000_000), rng.random_range(1..2_000), rng.random_range(0..64));
+    let (id, ms, small) = (
+        rng.random_range(0..1_000_000),
+        rng.random_range(1..2_000),
+        rng.random_range(0..64),
+    );
     match template {
         0 => format!("GET /products/{id} answered in {ms} ms, {small} rows in this page"),
         1 => format!("order {id} placed with {small} items, packed after {ms} minutes"),

@@ -1,13 +1,14 @@
-//! Generates metric points for 20,000 series. Each series gets a point every 15 s, with up to 30 ms of jitter. Two
-//! fifths of the series are counters, two fifths are integer gauges, and one fifth are noisy decimal gauges. The same
-//! samples are encoded as OTLP and as Prometheus remote write.
+//! Generates metric points for 20,000 series. Each series gets a point every 15 s, with up to 30 ms
+//! of jitter. Two fifths of the series are counters, two fifths are integer gauges, and one fifth
+//! are noisy decimal gauges. The same samples are encoded as OTLP and as Prometheus remote write.
 
 use bonghwa_testkit::generate::{attribute, text};
 use bonghwa_testkit::{Signal, seed};
 use bytes::Bytes;
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use opentelemetry_proto::tonic::metrics::v1::{
-    Gauge, Metric, NumberDataPoint, ResourceMetrics, ScopeMetrics, Sum, metric::Data, number_data_point,
+    Gauge, Metric, NumberDataPoint, ResourceMetrics, ScopeMetrics, Sum, metric::Data,
+    number_data_point,
 };
 use prost::Message as _;
 use rand::Rng as _;
@@ -21,7 +22,13 @@ pub(super) const PODS_PER_REQUEST: usize = 20;
 const PODS: usize = PODS_PER_REQUEST * LANES;
 const LAYERS: [&str; 4] = ["http", "rpc", "db", "cache"];
 /// The position in this list decides the kind of the metric: see [`Kind::of`].
-const MEASURES: [&str; 5] = ["requests", "bytes", "queue.length", "connections", "utilization"];
+const MEASURES: [&str; 5] = [
+    "requests",
+    "bytes",
+    "queue.length",
+    "connections",
+    "utilization",
+];
 const METRICS_PER_POD: usize = LAYERS.len() * MEASURES.len();
 pub(super) const OPERATIONS: [&str; 5] = ["get", "list", "create", "update", "delete"];
 pub(super) const SERIES_PER_POD: usize = METRICS_PER_POD * OPERATIONS.len();
@@ -61,7 +68,10 @@ pub fn metrics(steps: usize) -> Dialects {
         requests,
         lanes: LANES,
     };
-    Dialects { otlp: set(otlp), remote_write: set(remote_write) }
+    Dialects {
+        otlp: set(otlp),
+        remote_write: set(remote_write),
+    }
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -98,7 +108,9 @@ impl Point {
         self.time_ms = BASE_TIME / MS + step * INTERVAL_MS + rng.random_range(0..=JITTER_MS);
         match kind {
             Kind::Counter => self.hundredths += 100 * rng.random_range(0..16),
-            Kind::IntegerGauge => self.hundredths = (self.hundredths + 100 * rng.random_range(-4..=4)).max(0),
+            Kind::IntegerGauge => {
+                self.hundredths = (self.hundredths + 100 * rng.random_range(-4..=4)).max(0)
+            }
             Kind::NoisyGauge => self.hundredths = rng.random_range(0..10_000),
         }
     }
@@ -122,18 +134,34 @@ impl Point {
 }
 
 fn metric_name(metric: usize) -> String {
-    format!("{}.{}", LAYERS[metric / MEASURES.len()], MEASURES[metric % MEASURES.len()])
+    format!(
+        "{}.{}",
+        LAYERS[metric / MEASURES.len()],
+        MEASURES[metric % MEASURES.len()]
+    )
 }
 
 fn as_otlp(first_pod: usize, points: &[Point]) -> Bytes {
     let metric = |(metric, points): (usize, &[Point])| {
         let kind = Kind::of(metric);
-        let data_points = points.iter().zip(OPERATIONS).map(|(point, operation)| point.otlp(kind, operation)).collect();
+        let data_points = points
+            .iter()
+            .zip(OPERATIONS)
+            .map(|(point, operation)| point.otlp(kind, operation))
+            .collect();
         let data = match kind {
-            Kind::Counter => Data::Sum(Sum { data_points, aggregation_temporality: CUMULATIVE, is_monotonic: true }),
+            Kind::Counter => Data::Sum(Sum {
+                data_points,
+                aggregation_temporality: CUMULATIVE,
+                is_monotonic: true,
+            }),
             _ => Data::Gauge(Gauge { data_points }),
         };
-        Metric { name: metric_name(metric), data: Some(data), ..Default::default() }
+        Metric {
+            name: metric_name(metric),
+            data: Some(data),
+            ..Default::default()
+        }
     };
     let resource_metrics = points
         .chunks(SERIES_PER_POD)
@@ -142,23 +170,42 @@ fn as_otlp(first_pod: usize, points: &[Point]) -> Bytes {
             resource: Some(resource(first_pod + nth)),
             scope_metrics: vec![ScopeMetrics {
                 scope: Some(scope()),
-                metrics: points.chunks(OPERATIONS.len()).enumerate().map(metric).collect(),
+                metrics: points
+                    .chunks(OPERATIONS.len())
+                    .enumerate()
+                    .map(metric)
+                    .collect(),
                 ..Default::default()
             }],
             ..Default::default()
         })
         .collect();
-    ExportMetricsServiceRequest { resource_metrics }.encode_to_vec().into()
+    ExportMetricsServiceRequest { resource_metrics }
+        .encode_to_vec()
+        .into()
 }
 
 /// Encodes points as a remote write request. `name` returns the name of a pod for its number.
-pub(super) fn as_remote_write(first_pod: usize, points: &[Point], name: impl Fn(usize) -> String) -> Bytes {
+pub(super) fn as_remote_write(
+    first_pod: usize,
+    points: &[Point],
+    name: impl Fn(usize) -> String,
+) -> Bytes {
     let series = |(nth, point): (usize, &Point)| {
         let pod = first_pod + nth / SERIES_PER_POD;
         let metric = nth % SERIES_PER_POD / OPERATIONS.len();
-        let own = [("operation", OPERATIONS[nth % OPERATIONS.len()].to_owned()), ("k8s_pod_name", name(pod))];
+        let own = [
+            ("operation", OPERATIONS[nth % OPERATIONS.len()].to_owned()),
+            ("k8s_pod_name", name(pod)),
+        ];
         let labels = remote_write::labels(&metric_name(metric).replace('.', "_"), pod, own);
-        TimeSeries { labels, samples: vec![Sample { value: point.value(), timestamp: point.time_ms as i64 }] }
+        TimeSeries {
+            labels,
+            samples: vec![Sample {
+                value: point.value(),
+                timestamp: point.time_ms as i64,
+            }],
+        }
     };
     remote_write::request(points.iter().enumerate().map(series).collect())
 }
@@ -180,14 +227,21 @@ pub(super) mod remote_write {
     }
 
     /// The labels of a pod's series, sorted by name.
-    pub fn labels<const N: usize>(metric: &str, pod: usize, own: [(&str, String); N]) -> Vec<Label> {
+    pub fn labels<const N: usize>(
+        metric: &str,
+        pod: usize,
+        own: [(&str, String); N],
+    ) -> Vec<Label> {
         let common = [
             ("__name__", metric.to_owned()),
             ("host_name", infrastructure::node_name(pod)),
             ("k8s_namespace_name", NAMESPACE.to_owned()),
             ("service_name", infrastructure::service(pod).to_owned()),
         ];
-        let labels = common.into_iter().chain(own).map(|(name, value)| Label { name: name.into(), value });
+        let labels = common.into_iter().chain(own).map(|(name, value)| Label {
+            name: name.into(),
+            value,
+        });
         let mut labels: Vec<Label> = labels.collect();
         labels.sort_by(|a, b| a.name.cmp(&b.name));
         labels

@@ -21,7 +21,8 @@ pub const SEED: u64 = 7;
 /// series stays on one connection, so that its samples arrive in order.
 pub const LANES: usize = 10;
 
-/// The time of the first record, in Unix nanoseconds. It is 2026-01-01, so no server rejects it as a future time.
+/// The time of the first record, in Unix nanoseconds. It is 2026-01-01, so no server rejects it as
+/// a future time.
 pub const BASE_TIME: u64 = 1_767_225_600_000_000_000;
 
 /// Requests with the same number of items each.
@@ -32,7 +33,8 @@ pub struct Set {
     pub items_per_request: u64,
     /// The encoded request bodies.
     pub requests: Vec<Bytes>,
-    /// The number of connections used for the replay. Request `i` is sent over connection `i % lanes`.
+    /// The number of connections used for the replay. Request `i` is sent over connection
+    /// `i % lanes`.
     pub lanes: usize,
 }
 
@@ -59,9 +61,15 @@ mod tests {
     #[test]
     fn records_have_the_sizes_that_the_peers_were_measured_with() {
         let logs = bytes_per_item(&logs(20));
-        assert!((178.0..184.0).contains(&logs), "{logs} bytes per log record instead of 181");
+        assert!(
+            (178.0..184.0).contains(&logs),
+            "{logs} bytes per log record instead of 181"
+        );
         let spans = bytes_per_item(&spans(20));
-        assert!((207.0..215.0).contains(&spans), "{spans} bytes per span instead of 211");
+        assert!(
+            (207.0..215.0).contains(&spans),
+            "{spans} bytes per span instead of 211"
+        );
     }
 
     #[test]

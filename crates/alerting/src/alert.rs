@@ -26,10 +26,12 @@ pub mod annotation {
     pub const CAUSE: &str = "cause";
 }
 
-/// The first of these labels names an alert's service. A Collector's `prometheus` exporter puts it into `exported_job`.
+/// The first of these labels names an alert's service. A Collector's `prometheus` exporter puts it
+/// into `exported_job`.
 const SERVICE_LABELS: [&str; 4] = ["service", "service_name", "exported_job", "job"];
 
-/// An alert. If the same labels fire again later, that is another alert. Times are Unix milliseconds.
+/// An alert. If the same labels fire again later, that is another alert. Times are Unix
+/// milliseconds.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Alert {
@@ -45,7 +47,8 @@ pub struct Alert {
     pub active_at: i64,
     /// When the alert began to fire. It is `None` while the alert is pending.
     pub fired_at: Option<i64>,
-    /// When the alert ended. An alert that came over HTTP ends at this time unless it is sent again.
+    /// When the alert ended. An alert that came over HTTP ends at this time unless it is sent
+    /// again.
     pub ends_at: Option<i64>,
     /// The time since which only `keep_firing_for` keeps the alert firing.
     pub keep_firing_since: Option<i64>,
@@ -58,7 +61,13 @@ pub struct Alert {
 impl Alert {
     /// Creates a pending alert.
     pub fn new(labels: Labels, now: i64) -> Self {
-        Alert { id: random_id(), labels, active_at: now, updated_at: now, ..Alert::default() }
+        Alert {
+            id: random_id(),
+            labels,
+            active_at: now,
+            updated_at: now,
+            ..Alert::default()
+        }
     }
 
     /// Returns the value of a label, or an empty string if it is missing.
@@ -73,20 +82,29 @@ impl Alert {
 
     /// Returns the alert's heading.
     pub fn title(&self) -> &str {
-        self.annotations.get(annotation::TITLE).map_or(self.label("alertname"), String::as_str)
+        self.annotations
+            .get(annotation::TITLE)
+            .map_or(self.label("alertname"), String::as_str)
     }
 
     /// Returns the sentence that describes the alert.
     pub fn summary(&self) -> &str {
-        let mut texts = ["summary", "description", "message"].into_iter().map(|name| self.annotation(name));
+        let mut texts = ["summary", "description", "message"]
+            .into_iter()
+            .map(|name| self.annotation(name));
         texts.find(|text| !text.is_empty()).unwrap_or_default()
     }
 
-    /// Returns the alert's `service.name`, or an empty string. A job is `namespace/name` if the service has a
-    /// namespace.
+    /// Returns the alert's `service.name`, or an empty string. A job is `namespace/name` if the
+    /// service has a namespace.
     pub fn service(&self) -> &str {
-        match SERVICE_LABELS.iter().find_map(|name| self.labels.get_key_value(*name)) {
-            Some((name, job)) if name.ends_with("job") => job.split_once('/').map_or(job, |(_, service)| service),
+        match SERVICE_LABELS
+            .iter()
+            .find_map(|name| self.labels.get_key_value(*name))
+        {
+            Some((name, job)) if name.ends_with("job") => {
+                job.split_once('/').map_or(job, |(_, service)| service)
+            }
             found => found.map_or("", |(_, service)| service),
         }
     }
@@ -125,19 +143,29 @@ impl Alert {
 
     /// Returns the hash of the alert's labels, computed as in Alertmanager.
     pub fn fingerprint(&self) -> u64 {
-        hash(self.labels.iter().flat_map(|(name, value)| [name.as_str(), value]))
+        hash(
+            self.labels
+                .iter()
+                .flat_map(|(name, value)| [name.as_str(), value]),
+        )
     }
 }
 
 /// Hashes texts with FNV-1a, each followed by the byte 255. The hash is stored, so never change it.
 pub(crate) fn hash<'a>(texts: impl Iterator<Item = &'a str>) -> u64 {
     let bytes = texts.flat_map(|text| text.bytes().chain([0xff]));
-    bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3))
+    bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
+        (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3)
+    })
 }
 
 /// Returns 128 bits that nobody can guess, in hex.
 pub fn random_id() -> String {
-    format!("{:016x}{:016x}", bonghwa_seam::random(), bonghwa_seam::random())
+    format!(
+        "{:016x}{:016x}",
+        bonghwa_seam::random(),
+        bonghwa_seam::random()
+    )
 }
 
 /// Go's zero time in Unix milliseconds. Its APIs use it for "never".
@@ -154,6 +182,8 @@ pub fn parse_time(field: &str, text: &str) -> Result<Option<i64>, String> {
     match DateTime::parse_from_rfc3339(text) {
         Ok(time) => Ok(Some(time.timestamp_millis()).filter(|millis| *millis > NEVER)),
         Err(_) if text.is_empty() => Ok(None),
-        Err(_) => Err(format!("{field} is `{text:.40}`: write it as 2026-01-31T14:02:00Z")),
+        Err(_) => Err(format!(
+            "{field} is `{text:.40}`: write it as 2026-01-31T14:02:00Z"
+        )),
     }
 }

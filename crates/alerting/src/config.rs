@@ -15,8 +15,18 @@ use crate::receivers::{self, Shared};
 use crate::{Integration, Routing};
 
 /// Alertmanager's receivers that Bonghwa lacks. Any other unknown section is a typing mistake.
-const OTHER_KINDS: &[&str] =
-    &["incidentio", "jira", "mattermost", "msteams", "pushover", "rocketchat", "sns", "victorops", "webex", "wechat"];
+const OTHER_KINDS: &[&str] = &[
+    "incidentio",
+    "jira",
+    "mattermost",
+    "msteams",
+    "pushover",
+    "rocketchat",
+    "sns",
+    "victorops",
+    "webex",
+    "wechat",
+];
 
 /// Routing and receivers.
 pub struct Config {
@@ -52,12 +62,19 @@ impl Config {
     pub fn load(path: &Path) -> Result<Self, String> {
         let named = |error: String| format!("{}: {error}", path.display());
         let origin = Origin::Directory(path.parent().unwrap_or(Path::new("")));
-        let mut config = file::read(path).and_then(|text| Self::parse(&text, origin)).map_err(named)?;
-        config.problems.iter_mut().chain(&mut config.unsupported).for_each(|text| *text = named(text.clone()));
+        let mut config = file::read(path)
+            .and_then(|text| Self::parse(&text, origin))
+            .map_err(named)?;
+        config
+            .problems
+            .iter_mut()
+            .chain(&mut config.unsupported)
+            .for_each(|text| *text = named(text.clone()));
         Ok(config)
     }
 
-    /// Builds the configuration that sends everything to one Telegram chat at once. Its receiver is named `telegram`.
+    /// Builds the configuration that sends everything to one Telegram chat at once. Its receiver is
+    /// named `telegram`.
     pub fn telegram(token_file: &Path, chat_id: &str, api_url: &str) -> Result<Self, String> {
         let chat = json!({ "bot_token_file": token_file.to_string_lossy(), "chat_id": chat_id, "api_url": api_url });
         let file = json!({
@@ -68,7 +85,8 @@ impl Config {
         config.problems.pop().map_or(Ok(config), Err)
     }
 
-    /// Parses an Alertmanager file. Invalid routing is an error. An invalid receiver is only reported in `problems`.
+    /// Parses an Alertmanager file. Invalid routing is an error. An invalid receiver is only
+    /// reported in `problems`.
     pub fn parse(text: &str, origin: Origin<'_>) -> Result<Self, String> {
         let mut file = yaml(text)?;
         if let (Origin::Request(_), Some(key)) = (origin, file_key(&file)) {
@@ -76,40 +94,83 @@ impl Config {
                 "`{key}` names a file of the server, which a request may not do: give the value itself"
             ));
         }
-        let Private { global, templates, receivers } =
-            read(take(&mut file, &["global", "templates", "receivers"]), "")?;
+        let Private {
+            global,
+            templates,
+            receivers,
+        } = read(take(&mut file, &["global", "templates", "receivers"]), "")?;
         let mut problems = Vec::new();
         let templates = load_templates(&templates, origin, &mut problems)?;
-        let directory = if let Origin::Directory(directory) = origin { directory } else { Path::new("") };
-        let shared = Shared { global: &global, templates: &templates, directory };
+        let directory = if let Origin::Directory(directory) = origin {
+            directory
+        } else {
+            Path::new("")
+        };
+        let shared = Shared {
+            global: &global,
+            templates: &templates,
+            directory,
+        };
         let routing = Routing::parse(without_secrets(file, &global, &receivers)?)?;
-        let mut config = Config { routing, receivers: BTreeMap::new(), problems, unsupported: Vec::new() };
+        let mut config = Config {
+            routing,
+            receivers: BTreeMap::new(),
+            problems,
+            unsupported: Vec::new(),
+        };
         for receiver in receivers {
             config.add_receiver(receiver, &shared)?;
         }
         Ok(config)
     }
 
-    fn add_receiver(&mut self, mut sections: BTreeMap<String, Value>, shared: &Shared<'_>) -> Result<(), String> {
-        let Text(name) = read(sections.remove("name").unwrap_or_default(), "receivers.name")?;
+    fn add_receiver(
+        &mut self,
+        mut sections: BTreeMap<String, Value>,
+        shared: &Shared<'_>,
+    ) -> Result<(), String> {
+        let Text(name) = read(
+            sections.remove("name").unwrap_or_default(),
+            "receivers.name",
+        )?;
         if self.receivers.contains_key(&name) {
             return Err(format!("two receivers are named {name:?}: rename one"));
         }
         let integrations = self.receivers.entry(name.clone()).or_default();
         for (section, list) in sections.into_iter().filter(|(_, list)| !list.is_null()) {
-            let Some(kind) = receivers::KINDS.iter().find(|kind| section.strip_suffix("_configs") == Some(kind.name))
+            let Some(kind) = receivers::KINDS
+                .iter()
+                .find(|kind| section.strip_suffix("_configs") == Some(kind.name))
             else {
-                let known: Vec<String> = receivers::KINDS.iter().map(|kind| format!("{}_configs", kind.name)).collect();
-                let exists = OTHER_KINDS.iter().any(|kind| section.strip_suffix("_configs") == Some(kind));
-                let remarks = if exists { &mut self.unsupported } else { &mut self.problems };
-                remarks.push(format!("receiver {name:?}: `{section}` is left out: use one of {}", known.join(", ")));
+                let known: Vec<String> = receivers::KINDS
+                    .iter()
+                    .map(|kind| format!("{}_configs", kind.name))
+                    .collect();
+                let exists = OTHER_KINDS
+                    .iter()
+                    .any(|kind| section.strip_suffix("_configs") == Some(kind));
+                let remarks = if exists {
+                    &mut self.unsupported
+                } else {
+                    &mut self.problems
+                };
+                remarks.push(format!(
+                    "receiver {name:?}: `{section}` is left out: use one of {}",
+                    known.join(", ")
+                ));
                 continue;
             };
-            let items = if let Value::Sequence(items) = list { items } else { vec![list] };
+            let items = if let Value::Sequence(items) = list {
+                items
+            } else {
+                vec![list]
+            };
             for (at, item) in items.into_iter().enumerate() {
                 match Integration::read(kind, format!("{name}/{}[{at}]", kind.name), item, shared) {
                     Ok(integration) => integrations.push(Arc::new(integration)),
-                    Err(error) => self.problems.push(format!("receiver {name:?}: {section}[{at}]: {error}")),
+                    Err(error) => self
+                        .problems
+                        .push(format!("receiver {name:?}: {section}[{at}]: {error}")),
                 }
             }
         }
@@ -117,17 +178,27 @@ impl Config {
     }
 }
 
-/// Returns the file with only the names of the receivers, and with only `resolve_timeout` in `global`.
+/// Returns the file with only the names of the receivers, and with only `resolve_timeout` in
+/// `global`.
 fn without_secrets(
     file: Value,
     global: &BTreeMap<String, Value>,
     receivers: &[BTreeMap<String, Value>],
 ) -> Result<String, String> {
-    let Value::Mapping(mut file) = file else { return Err("it has no sections: write `route` and `receivers`".into()) };
-    let only =
-        |all: &BTreeMap<String, Value>, key: &str| Mapping::from_iter(all.get(key).map(|v| (key.into(), v.clone())));
+    let Value::Mapping(mut file) = file else {
+        return Err("it has no sections: write `route` and `receivers`".into());
+    };
+    let only = |all: &BTreeMap<String, Value>, key: &str| {
+        Mapping::from_iter(all.get(key).map(|v| (key.into(), v.clone())))
+    };
     file.insert("global".into(), only(global, "resolve_timeout").into());
-    file.insert("receivers".into(), receivers.iter().map(|receiver| only(receiver, "name")).collect());
+    file.insert(
+        "receivers".into(),
+        receivers
+            .iter()
+            .map(|receiver| only(receiver, "name"))
+            .collect(),
+    );
     serde_yaml_ng::to_string(&file).map_err(|error| error.to_string())
 }
 
@@ -136,22 +207,37 @@ fn file_key(value: &Value) -> Option<&str> {
     match value {
         Value::Sequence(items) => items.iter().find_map(file_key),
         Value::Mapping(pairs) => pairs.iter().find_map(|(key, value)| {
-            key.as_str().filter(|key| key.ends_with("_file") || *key == "files").or_else(|| file_key(value))
+            key.as_str()
+                .filter(|key| key.ends_with("_file") || *key == "files")
+                .or_else(|| file_key(value))
         }),
         Value::Tagged(tagged) => file_key(&tagged.value),
         _ => None,
     }
 }
 
-fn load_templates(patterns: &[String], origin: Origin<'_>, problems: &mut Vec<String>) -> Result<Template, String> {
+fn load_templates(
+    patterns: &[String],
+    origin: Origin<'_>,
+    problems: &mut Vec<String>,
+) -> Result<Template, String> {
     let mut files = Vec::new();
     match origin {
-        Origin::Request(given) => files.extend(given.iter().map(|(name, text)| (name.clone(), Ok(text.clone())))),
+        Origin::Request(given) => files.extend(
+            given
+                .iter()
+                .map(|(name, text)| (name.clone(), Ok(text.clone()))),
+        ),
         Origin::Directory(directory) => {
             for pattern in patterns {
                 let paths = glob::glob(&directory.join(pattern).to_string_lossy());
-                let paths = paths.map_err(|error| format!("`templates` has {pattern:?}: {error}"))?;
-                files.extend(paths.flatten().map(|path| (path.display().to_string(), file::read(&path))));
+                let paths =
+                    paths.map_err(|error| format!("`templates` has {pattern:?}: {error}"))?;
+                files.extend(
+                    paths
+                        .flatten()
+                        .map(|path| (path.display().to_string(), file::read(&path))),
+                );
             }
         }
     }
@@ -171,24 +257,47 @@ mod tests {
 
     fn parse(route: &str, receiver: &str) -> Result<Config, String> {
         let good = "webhook_configs: [{url: 'http://127.0.0.1/secret'}]";
-        let text = format!("route: {{receiver: a, {route}}}\nreceivers: [{{name: a, {good}, {receiver}}}]");
+        let text = format!(
+            "route: {{receiver: a, {route}}}\nreceivers: [{{name: a, {good}, {receiver}}}]"
+        );
         Config::parse(&text, Origin::Request(&BTreeMap::new()))
     }
 
     #[test]
     fn a_wrong_integration_is_named_and_the_rest_works() {
         for (receiver, said) in [
-            ("telegram_configs: [{chat_id: 1}]", "telegram_configs[0]: `bot_token` is missing"),
-            ("telegram_configs: [{chat_id: 1, bot_token: 'a b'}]", "from @BotFather"),
-            ("telegram_configs: [{chat_id: team, bot_token: '1:a'}]", "`chat_id` is \"team\""),
-            ("slack_configs: [{api_url: 'http://a', chanel: b}]", "did you mean `channel`"),
-            ("slack_configs: [{api_url: 'http://a', text: '{{ nope }}'}]", "`text`: line 1: the function nope"),
-            ("discord_configs: [{webhook_url: secret}]", "`webhook_url` is no web address"),
+            (
+                "telegram_configs: [{chat_id: 1}]",
+                "telegram_configs[0]: `bot_token` is missing",
+            ),
+            (
+                "telegram_configs: [{chat_id: 1, bot_token: 'a b'}]",
+                "from @BotFather",
+            ),
+            (
+                "telegram_configs: [{chat_id: team, bot_token: '1:a'}]",
+                "`chat_id` is \"team\"",
+            ),
+            (
+                "slack_configs: [{api_url: 'http://a', chanel: b}]",
+                "did you mean `channel`",
+            ),
+            (
+                "slack_configs: [{api_url: 'http://a', text: '{{ nope }}'}]",
+                "`text`: line 1: the function nope",
+            ),
+            (
+                "discord_configs: [{webhook_url: secret}]",
+                "`webhook_url` is no web address",
+            ),
             ("pushover_configs: [{}]", "`pushover_configs` is left out"),
         ] {
             let config = parse("", receiver).unwrap();
             let problems = [config.problems, config.unsupported].concat().concat();
-            assert!(problems.contains(said) && !problems.contains("secret"), "{receiver}: {problems}");
+            assert!(
+                problems.contains(said) && !problems.contains("secret"),
+                "{receiver}: {problems}"
+            );
             assert_eq!(config.receivers["a"].len(), 1);
             assert!(!config.routing.text.contains("secret"));
         }
@@ -197,10 +306,22 @@ mod tests {
     #[test]
     fn a_wrong_routing_is_refused() {
         for (route, receiver, said) in [
-            ("routes: [{receiver: b}]", "", "`route.routes[0].receiver` is \"b\""),
+            (
+                "routes: [{receiver: b}]",
+                "",
+                "`route.routes[0].receiver` is \"b\"",
+            ),
             ("group_wiat: 1s", "", "did you mean `route.group_wait`"),
-            ("routes: [{mute_time_intervals: [night]}]", "", "no time interval \"night\""),
-            ("", "slack_configs: [{http_config: {bearer_token_file: a}}]", "`bearer_token_file` names a file"),
+            (
+                "routes: [{mute_time_intervals: [night]}]",
+                "",
+                "no time interval \"night\"",
+            ),
+            (
+                "",
+                "slack_configs: [{http_config: {bearer_token_file: a}}]",
+                "`bearer_token_file` names a file",
+            ),
         ] {
             let error = parse(route, receiver).err().unwrap();
             assert!(error.contains(said), "{error}");

@@ -7,7 +7,8 @@ use serde::Deserialize;
 use serde_yaml_ng::Value;
 
 const WEEKDAYS: &str = "sunday monday tuesday wednesday thursday friday saturday";
-const MONTHS: &str = "january february march april may june july august september october november december";
+const MONTHS: &str =
+    "january february march april may june july august september october november december";
 
 /// Inclusive ranges. An empty list holds every number.
 type Ranges = Vec<(i32, i32)>;
@@ -45,28 +46,57 @@ struct Times {
 impl Interval {
     pub fn read(value: Value) -> Result<Self, String> {
         let written: Written = read(value, "")?;
-        let named =
-            |names: &str, text: &str| (0..).zip(names.split(' ')).find(|n| n.1.eq_ignore_ascii_case(text)).map(|n| n.0);
-        let month =
-            |text: &str| named(MONTHS, text).map(|n| n + 1).or(text.parse().ok().filter(|n| (1..=12).contains(n)));
-        let day = |text: &str| text.parse().ok().filter(|n: &i32| (1..=31).contains(&n.unsigned_abs()));
+        let named = |names: &str, text: &str| {
+            (0..)
+                .zip(names.split(' '))
+                .find(|n| n.1.eq_ignore_ascii_case(text))
+                .map(|n| n.0)
+        };
+        let month = |text: &str| {
+            named(MONTHS, text)
+                .map(|n| n + 1)
+                .or(text.parse().ok().filter(|n| (1..=12).contains(n)))
+        };
+        let day = |text: &str| {
+            text.parse()
+                .ok()
+                .filter(|n: &i32| (1..=31).contains(&n.unsigned_abs()))
+        };
         Ok(Interval {
-            minutes: written.times.iter().map(Times::minutes).collect::<Result<_, _>>()?,
-            weekdays: ranges("weekdays", "monday:friday", &written.weekdays, &|text| named(WEEKDAYS, text))?,
+            minutes: written
+                .times
+                .iter()
+                .map(Times::minutes)
+                .collect::<Result<_, _>>()?,
+            weekdays: ranges("weekdays", "monday:friday", &written.weekdays, &|text| {
+                named(WEEKDAYS, text)
+            })?,
             days: ranges("days_of_month", "1:5 or -1", &written.days_of_month, &day)?,
             months: ranges("months", "may:august", &written.months, &month)?,
-            years: ranges("years", "2026:2027", &written.years, &|text| text.parse().ok())?,
+            years: ranges("years", "2026:2027", &written.years, &|text| {
+                text.parse().ok()
+            })?,
             zone: crate::locale::time_zone(written.location.as_deref().unwrap_or("UTC"))?,
         })
     }
 
     /// Returns whether the interval contains a time, given in Unix milliseconds.
     pub fn contains(&self, time: i64) -> bool {
-        let at = DateTime::from_timestamp_millis(time).unwrap_or_default().with_timezone(&self.zone);
-        let from_start = |day: i32| if day < 0 { i32::from(at.num_days_in_month()) + 1 + day } else { day };
+        let at = DateTime::from_timestamp_millis(time)
+            .unwrap_or_default()
+            .with_timezone(&self.zone);
+        let from_start = |day: i32| {
+            if day < 0 {
+                i32::from(at.num_days_in_month()) + 1 + day
+            } else {
+                day
+            }
+        };
         let holds = |ranges: &Ranges, number: u32| {
             ranges.is_empty()
-                || ranges.iter().any(|(a, b)| (from_start(*a)..=from_start(*b)).contains(&(number as i32)))
+                || ranges
+                    .iter()
+                    .any(|(a, b)| (from_start(*a)..=from_start(*b)).contains(&(number as i32)))
         };
         holds(&self.minutes, at.hour() * 60 + at.minute())
             && holds(&self.weekdays, at.weekday().num_days_from_sunday())
@@ -80,11 +110,19 @@ impl Times {
     fn minutes(&self) -> Result<(i32, i32), String> {
         let minute = |text: &str| {
             let (hours, minutes) = text.split_once(':')?;
-            let (hours, minutes) = (hours.parse::<u8>().ok()?, minutes.parse::<u8>().ok().filter(|m| *m < 60)?);
+            let (hours, minutes) = (
+                hours.parse::<u8>().ok()?,
+                minutes.parse::<u8>().ok().filter(|m| *m < 60)?,
+            );
             Some(i32::from(hours) * 60 + i32::from(minutes)).filter(|minute| *minute <= 24 * 60)
         };
-        let Times { start_time, end_time } = self;
-        let range = minute(start_time).zip(minute(end_time)).filter(|(start, end)| start < end);
+        let Times {
+            start_time,
+            end_time,
+        } = self;
+        let range = minute(start_time)
+            .zip(minute(end_time))
+            .filter(|(start, end)| start < end);
         range.map(|(start, end)| (start, end - 1)).ok_or_else(|| {
             format!(
                 "`times` has {start_time} to {end_time}: write HH:MM, and split a range at midnight, which is 24:00"
@@ -93,11 +131,20 @@ impl Times {
     }
 }
 
-fn ranges(key: &str, example: &str, texts: &[String], number: &dyn Fn(&str) -> Option<i32>) -> Result<Ranges, String> {
+fn ranges(
+    key: &str,
+    example: &str,
+    texts: &[String],
+    number: &dyn Fn(&str) -> Option<i32>,
+) -> Result<Ranges, String> {
     let range = |text: &String| {
         let (first, last) = text.split_once(':').unwrap_or((text, text));
-        let range = number(first).zip(number(last)).filter(|(first, last)| first <= last || (*first > 0 && *last < 0));
-        range.ok_or_else(|| format!("`{key}` has {text:?}: write for example {example}, the earlier one first"))
+        let range = number(first)
+            .zip(number(last))
+            .filter(|(first, last)| first <= last || (*first > 0 && *last < 0));
+        range.ok_or_else(|| {
+            format!("`{key}` has {text:?}: write for example {example}, the earlier one first")
+        })
     };
     texts.iter().map(range).collect()
 }
@@ -109,18 +156,32 @@ mod tests {
     #[test]
     fn intervals_are_in_their_own_zone() {
         // Saturday, 28 February, 00:30 in Seoul.
-        let time = crate::parse_time("", "2026-02-27T15:30:00Z").unwrap().unwrap();
-        let holds = |text| Interval::read(bonghwa_promconfig::yaml(text)?).map(|interval| interval.contains(time));
+        let time = crate::parse_time("", "2026-02-27T15:30:00Z")
+            .unwrap()
+            .unwrap();
+        let holds = |text| {
+            Interval::read(bonghwa_promconfig::yaml(text)?).map(|interval| interval.contains(time))
+        };
         for (text, expected) in [
-            ("{weekdays: ['monday:friday'], months: [2], years: ['2025:2026']}", true),
+            (
+                "{weekdays: ['monday:friday'], months: [2], years: ['2025:2026']}",
+                true,
+            ),
             ("{weekdays: ['monday:friday'], location: Asia/Seoul}", false),
-            ("{days_of_month: ['-1'], months: [February], location: Asia/Seoul}", true),
+            (
+                "{days_of_month: ['-1'], months: [February], location: Asia/Seoul}",
+                true,
+            ),
             ("{days_of_month: ['-1']}", false),
             ("{times: [{start_time: '15:30', end_time: '24:00'}]}", true),
             ("{times: [{start_time: '09:00', end_time: '15:30'}]}", false),
         ] {
             assert_eq!(holds(text), Ok(expected), "{text}");
         }
-        assert!(holds("{times: [{start_time: '22:00', end_time: '06:00'}]}").unwrap_err().contains("split a range"));
+        assert!(
+            holds("{times: [{start_time: '22:00', end_time: '06:00'}]}")
+                .unwrap_err()
+                .contains("split a range")
+        );
     }
 }

@@ -1,9 +1,11 @@
 //! From alerts to notifications, with Alertmanager's semantics and its configuration file.
 //!
-//! [`Routing`] puts an [`Alert`] into groups, and [`Muting`] says whether it is silenced or inhibited. Each group has one
-//! [`Log`] for each [`Integration`] of its receiver. The log decides when a [`Notification`] is due.
+//! [`Routing`] puts an [`Alert`] into groups, and [`Muting`] says whether it is silenced or
+//! inhibited. Each group has one [`Log`] for each [`Integration`] of its receiver. The log decides
+//! when a [`Notification`] is due.
 //!
-//! This crate stores nothing and runs no task. The ruler keeps the logs in meta, and does the sending.
+//! This crate stores nothing and runs no task. The ruler keeps the logs in meta, and does the
+//! sending.
 
 mod alert;
 mod config;

@@ -25,7 +25,10 @@ pub struct Locale {
 impl Locale {
     /// Creates a locale with a zone of the IANA database.
     pub fn new(tongue: HumanLanguage, zone: &str) -> Result<Self, String> {
-        Ok(Locale { tongue, zone: time_zone(zone)? })
+        Ok(Locale {
+            tongue,
+            zone: time_zone(zone)?,
+        })
     }
 
     /// Picks the translation for this locale.
@@ -36,11 +39,20 @@ impl Locale {
         }
     }
 
-    /// Formats a time as `14:02 KST`, with the date unless it is today. Both arguments are Unix milliseconds.
+    /// Formats a time as `14:02 KST`, with the date unless it is today. Both arguments are Unix
+    /// milliseconds.
     pub fn time(&self, time: i64, now: i64) -> String {
-        let [time, now] =
-            [time, now].map(|t| DateTime::from_timestamp_millis(t).unwrap_or_default().with_timezone(&self.zone));
-        time.format(if time.date_naive() == now.date_naive() { "%H:%M %Z" } else { "%Y-%m-%d %H:%M %Z" }).to_string()
+        let [time, now] = [time, now].map(|t| {
+            DateTime::from_timestamp_millis(t)
+                .unwrap_or_default()
+                .with_timezone(&self.zone)
+        });
+        time.format(if time.date_naive() == now.date_naive() {
+            "%H:%M %Z"
+        } else {
+            "%Y-%m-%d %H:%M %Z"
+        })
+        .to_string()
     }
 
     /// Formats a period as `since 14:02 KST`, or with its start and end if it is over.
@@ -54,5 +66,6 @@ impl Locale {
 }
 
 pub(crate) fn time_zone(name: &str) -> Result<Tz, String> {
-    name.parse().map_err(|_| format!("{name:?} is no time zone: write for example UTC or Asia/Seoul"))
+    name.parse()
+        .map_err(|_| format!("{name:?} is no time zone: write for example UTC or Asia/Seoul"))
 }

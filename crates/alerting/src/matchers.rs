@@ -13,7 +13,10 @@ use crate::Labels;
 /// One matcher and the comma after it. Names and values may stand in double quotes, or without any.
 static ONE: LazyLock<Option<Regex>> = LazyLock::new(|| {
     let quoted = r#""(?:[^"\\]|\\.)*""#;
-    Regex::new(&format!(r#"^({quoted}|[^\s=!~,"{{}}]+)\s*(=~|!~|!=|=)\s*({quoted}|[^,"]*?)\s*(?:,\s*|$)"#)).ok()
+    Regex::new(&format!(
+        r#"^({quoted}|[^\s=!~,"{{}}]+)\s*(=~|!~|!=|=)\s*({quoted}|[^,"]*?)\s*(?:,\s*|$)"#
+    ))
+    .ok()
 });
 
 /// Conditions that must all hold.
@@ -25,12 +28,21 @@ impl Matchers {
     pub fn parse(texts: &[String]) -> Result<Self, String> {
         let mut all = Vec::new();
         for text in texts.iter().map(|text| text.trim()) {
-            let mut rest = text.strip_prefix('{').and_then(|inner| inner.strip_suffix('}')).unwrap_or(text).trim();
+            let mut rest = text
+                .strip_prefix('{')
+                .and_then(|inner| inner.strip_suffix('}'))
+                .unwrap_or(text)
+                .trim();
             while !rest.is_empty() {
                 let found = ONE.as_ref().and_then(|one| one.captures(rest));
-                let found = found.ok_or_else(|| format!("`{text:.200}` is no matcher: write it as name=\"value\""))?;
+                let found = found.ok_or_else(|| {
+                    format!("`{text:.200}` is no matcher: write it as name=\"value\"")
+                })?;
                 let others = [MatchOp::NotEqual, MatchOp::Regex, MatchOp::NotRegex];
-                let op = others.into_iter().find(|op| op.as_str() == &found[2]).unwrap_or(MatchOp::Equal);
+                let op = others
+                    .into_iter()
+                    .find(|op| op.as_str() == &found[2])
+                    .unwrap_or(MatchOp::Equal);
                 all.push(Matcher::new(unquoted(&found[1]), op, unquoted(&found[3]))?);
                 rest = &rest[found[0].len()..];
             }
@@ -41,10 +53,19 @@ impl Matchers {
     /// Joins a list of matchers with the older keys `match` and `match_re`.
     pub(crate) fn configured(texts: &[String], equal: Older, regex: Older) -> Result<Self, String> {
         let Matchers(mut all) = Self::parse(texts)?;
-        all.extend(equal.into_iter().map(|(name, value)| Matcher::equal(name, value.0)));
+        all.extend(
+            equal
+                .into_iter()
+                .map(|(name, value)| Matcher::equal(name, value.0)),
+        );
         for (name, Text(pattern)) in regex {
-            // Alertmanager shows the anchors in group keys, and receivers match incidents by those keys.
-            all.push(Matcher::new(name, MatchOp::Regex, format!("^(?:{pattern})$"))?);
+            // Alertmanager shows the anchors in group keys, and receivers match incidents by those
+            // keys.
+            all.push(Matcher::new(
+                name,
+                MatchOp::Regex,
+                format!("^(?:{pattern})$"),
+            )?);
         }
         all.sort_by(|a, b| (&a.name, &a.value).cmp(&(&b.name, &b.value)));
         Ok(Matchers(all))
@@ -52,7 +73,9 @@ impl Matchers {
 
     /// Returns whether the labels meet all conditions. A missing label is empty.
     pub fn matches(&self, labels: &Labels) -> bool {
-        self.0.iter().all(|matcher| matcher.matches(labels.get(&matcher.name).map_or("", String::as_str)))
+        self.0
+            .iter()
+            .all(|matcher| matcher.matches(labels.get(&matcher.name).map_or("", String::as_str)))
     }
 }
 
@@ -61,14 +84,29 @@ pub(crate) type Older = BTreeMap<String, Text>;
 
 impl fmt::Display for Matchers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{{{}}}", self.0.iter().map(Matcher::to_string).collect::<Vec<_>>().join(","))
+        write!(
+            f,
+            "{{{}}}",
+            self.0
+                .iter()
+                .map(Matcher::to_string)
+                .collect::<Vec<_>>()
+                .join(",")
+        )
     }
 }
 
 /// Unescapes `\\`, `\"` and `\n`. Other backslashes stay, so that `\d` works in a pattern.
 fn unquoted(text: &str) -> String {
-    let inner = text.strip_prefix('"').and_then(|inner| inner.strip_suffix('"')).unwrap_or(text);
-    inner.split(r"\\").map(|part| part.replace("\\\"", "\"").replace(r"\n", "\n")).collect::<Vec<_>>().join("\\")
+    let inner = text
+        .strip_prefix('"')
+        .and_then(|inner| inner.strip_suffix('"'))
+        .unwrap_or(text);
+    inner
+        .split(r"\\")
+        .map(|part| part.replace("\\\"", "\"").replace(r"\n", "\n"))
+        .collect::<Vec<_>>()
+        .join("\\")
 }
 
 #[cfg(test)]
@@ -77,9 +115,13 @@ mod tests {
 
     #[test]
     fn quotes_and_braces_are_optional() {
-        let parse = |text: &str| Matchers::parse(&[text.into()]).map(|matchers| matchers.to_string());
+        let parse =
+            |text: &str| Matchers::parse(&[text.into()]).map(|matchers| matchers.to_string());
         assert_eq!(parse("a = b c").unwrap(), r#"{a="b c"}"#);
-        assert_eq!(parse(r#"{ a=~"\d,\"", b!=, c!~x|y }"#).unwrap(), r#"{a=~"\\d,\"",b!="",c!~"x|y"}"#);
+        assert_eq!(
+            parse(r#"{ a=~"\d,\"", b!=, c!~x|y }"#).unwrap(),
+            r#"{a=~"\\d,\"",b!="",c!~"x|y"}"#
+        );
         for wrong in ["a", "=b", "a=\"b", "a=~(", "{a=b"] {
             assert!(parse(wrong).is_err(), "{wrong}");
         }

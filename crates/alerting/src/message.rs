@@ -16,15 +16,28 @@ pub(crate) struct Markup {
 }
 
 impl Markup {
-    pub const PLAIN: Markup = Markup { escape: str::to_owned, bold: ["", ""], code: ["", ""] };
+    pub const PLAIN: Markup = Markup {
+        escape: str::to_owned,
+        bold: ["", ""],
+        code: ["", ""],
+    };
     pub const HTML: Markup = Markup {
         escape: |text| entities(text).replace('"', "&quot;"),
         bold: ["<b>", "</b>"],
         code: ["<code>", "</code>"],
     };
-    /// Slack has no escape for `*` and `_`. The entities keep a text from becoming a link or a mention.
-    pub const SLACK: Markup = Markup { escape: entities, bold: ["*", "*"], code: ["> ", ""] };
-    pub const MARKDOWN: Markup = Markup { escape: markdown, bold: ["**", "**"], code: ["> ", ""] };
+    /// Slack has no escape for `*` and `_`. The entities keep a text from becoming a link or a
+    /// mention.
+    pub const SLACK: Markup = Markup {
+        escape: entities,
+        bold: ["*", "*"],
+        code: ["> ", ""],
+    };
+    pub const MARKDOWN: Markup = Markup {
+        escape: markdown,
+        bold: ["**", "**"],
+        code: ["> ", ""],
+    };
 
     fn within(&self, [open, close]: [&str; 2], text: &str) -> String {
         format!("{open}{}{close}", (self.escape)(text))
@@ -32,20 +45,28 @@ impl Markup {
 }
 
 fn entities(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
+    text.replace('&', "&amp;")
+        .replace('<', "&lt;")
+        .replace('>', "&gt;")
 }
 
 fn markdown(text: &str) -> String {
-    let is_link = text.starts_with("http") && text.chars().all(|c| c.is_alphanumeric() || ":/?&=%#._-+".contains(c));
+    let is_link = text.starts_with("http")
+        && text
+            .chars()
+            .all(|c| c.is_alphanumeric() || ":/?&=%#._-+".contains(c));
     backslashed(text, if is_link { "" } else { "\\*_`~|[]<>#" })
 }
 
 /// Puts a backslash before each special character.
 pub(crate) fn backslashed(text: &str, special: &str) -> String {
-    text.chars().flat_map(|c| special.contains(c).then_some('\\').into_iter().chain([c])).collect()
+    text.chars()
+        .flat_map(|c| special.contains(c).then_some('\\').into_iter().chain([c]))
+        .collect()
 }
 
-/// Returns the length of a text in UTF-16 units, which is the strictest way in which providers count.
+/// Returns the length of a text in UTF-16 units, which is the strictest way in which providers
+/// count.
 pub(crate) fn length(text: &str) -> usize {
     text.encode_utf16().count()
 }
@@ -64,12 +85,17 @@ pub fn clip(text: &str, most: usize) -> String {
 }
 
 impl Notification {
-    /// Builds the message, with about `budget` visible characters at most. Labels are dropped first, then whole alerts.
-    /// The first alert always stays: without its labels it takes less than 2,000.
+    /// Builds the message, with about `budget` visible characters at most. Labels are dropped
+    /// first, then whole alerts. The first alert always stays: without its labels it takes less
+    /// than 2,000.
     pub(crate) fn message(&self, markup: Markup, budget: usize) -> String {
         let all = self.alerts.len().min(MAX_ALERTS);
-        let mut layouts = [(all, true)].into_iter().chain((1..=all).rev().map(|count| (count, false)));
-        let fitting = layouts.find(|(count, labels)| length(&self.lay_out(Markup::PLAIN, *count, *labels)) <= budget);
+        let mut layouts = [(all, true)]
+            .into_iter()
+            .chain((1..=all).rev().map(|count| (count, false)));
+        let fitting = layouts.find(|(count, labels)| {
+            length(&self.lay_out(Markup::PLAIN, *count, *labels)) <= budget
+        });
         let (count, labels) = fitting.unwrap_or((1, false));
         self.lay_out(markup, count, labels)
     }
@@ -78,16 +104,36 @@ impl Notification {
     pub(crate) fn rest(&self, shown: usize) -> Option<String> {
         let rest = self.alerts.get(shown..).filter(|rest| !rest.is_empty())?;
         let mut seen = BTreeSet::new();
-        let names = rest.iter().map(|alert| if alert.service().is_empty() { alert.title() } else { alert.service() });
+        let names = rest.iter().map(|alert| {
+            if alert.service().is_empty() {
+                alert.title()
+            } else {
+                alert.service()
+            }
+        });
         let names: Vec<&str> = names.filter(|name| seen.insert(*name)).take(50).collect();
-        Some(format!("+{}{}: {}", rest.len(), self.site.locale.pick(" more", "건 더"), clip(&names.join(", "), 150)))
+        Some(format!(
+            "+{}{}: {}",
+            rest.len(),
+            self.site.locale.pick(" more", "건 더"),
+            clip(&names.join(", "), 150)
+        ))
     }
 
     fn lay_out(&self, markup: Markup, count: usize, labels: bool) -> String {
-        let Some(first) = self.alerts.first() else { return String::new() };
-        let titled = self.alerts.iter().any(|alert| alert.title() != first.title());
-        let mut parts: Vec<String> =
-            self.alerts.iter().take(count).map(|a| self.alert(a, markup, labels, titled)).collect();
+        let Some(first) = self.alerts.first() else {
+            return String::new();
+        };
+        let titled = self
+            .alerts
+            .iter()
+            .any(|alert| alert.title() != first.title());
+        let mut parts: Vec<String> = self
+            .alerts
+            .iter()
+            .take(count)
+            .map(|a| self.alert(a, markup, labels, titled))
+            .collect();
         parts.extend(self.rest(count).map(|rest| (markup.escape)(&rest)));
         let title = (!titled).then(|| clip(first.title(), 80));
         format!("{}\n{}", self.heading(markup, title), parts.join("\n\n"))
@@ -96,48 +142,100 @@ impl Notification {
     fn heading(&self, markup: Markup, title: Option<String>) -> String {
         let locale = self.site.locale;
         let (sign, state) = match self.alerts.iter().find(|alert| alert.ends_at.is_none()) {
-            Some(first) => ("🔴", joined([locale.pick("FIRING", "발생").into(), clip(first.label("severity"), 20)])),
+            Some(first) => (
+                "🔴",
+                joined([
+                    locale.pick("FIRING", "발생").into(),
+                    clip(first.label("severity"), 20),
+                ]),
+            ),
             None => ("✅", locale.pick("RESOLVED", "해결").into()),
         };
         let counts = [
             (self.firing(), locale.pick(" firing", "건 발생")),
-            (self.alerts.len() - self.firing(), locale.pick(" resolved", "건 해결")),
+            (
+                self.alerts.len() - self.firing(),
+                locale.pick(" resolved", "건 해결"),
+            ),
         ];
-        let counts =
-            counts.iter().filter(|(n, _)| *n > 0 && self.alerts.len() > 1).map(|(n, state)| format!("{n}{state}"));
-        let about = joined(title.into_iter().chain(counts).chain([clip(&self.tenant, 40)]));
-        format!("{sign} {} — {}", markup.within(markup.bold, &state), (markup.escape)(&about))
+        let counts = counts
+            .iter()
+            .filter(|(n, _)| *n > 0 && self.alerts.len() > 1)
+            .map(|(n, state)| format!("{n}{state}"));
+        let about = joined(
+            title
+                .into_iter()
+                .chain(counts)
+                .chain([clip(&self.tenant, 40)]),
+        );
+        format!(
+            "{sign} {} — {}",
+            markup.within(markup.bold, &state),
+            (markup.escape)(&about)
+        )
     }
 
     fn alert(&self, alert: &Alert, markup: Markup, labels: bool, titled: bool) -> String {
         let escaped = |text: &str, most| (markup.escape)(&clip(text.trim(), most));
-        let marked =
-            |marks, text: &str, most| (!text.is_empty()).then(|| markup.within(marks, &clip(text.trim(), most)));
+        let marked = |marks, text: &str, most| {
+            (!text.is_empty()).then(|| markup.within(marks, &clip(text.trim(), most)))
+        };
         let ended = (alert.ends_at.is_some() && self.firing() > 0).then(|| "✅".to_owned());
         let others = alert.labels.iter().filter(|(name, value)| {
-            labels && !matches!(name.as_str(), "alertname" | "severity" | "tenant") && *value != alert.service()
+            labels
+                && !matches!(name.as_str(), "alertname" | "severity" | "tenant")
+                && *value != alert.service()
         });
         let subject = [
             ended,
             marked(markup.bold, alert.service(), 60),
             titled.then(|| escaped(alert.title(), 80)),
-            Some(escaped(&joined(others.map(|(_, value)| clip(value, 60))), 200)),
-            Some(escaped(&self.site.locale.period(alert.starts_at(), alert.ends_at, self.now), 60)),
+            Some(escaped(
+                &joined(others.map(|(_, value)| clip(value, 60))),
+                200,
+            )),
+            Some(escaped(
+                &self
+                    .site
+                    .locale
+                    .period(alert.starts_at(), alert.ends_at, self.now),
+                60,
+            )),
         ];
-        let mut lines = vec![joined(subject.into_iter().flatten()), escaped(alert.summary(), 300)];
-        lines.extend(marked(markup.code, alert.annotation(annotation::LOG_LINE), 400));
+        let mut lines = vec![
+            joined(subject.into_iter().flatten()),
+            escaped(alert.summary(), 300),
+        ];
+        lines.extend(marked(
+            markup.code,
+            alert.annotation(annotation::LOG_LINE),
+            400,
+        ));
         lines.push(escaped(alert.annotation(annotation::LOG_HISTORY), 80));
         lines.extend(
-            alert.annotation(annotation::CAUSE).lines().take(3).map(|cause| format!("🔎 {}", escaped(cause, 200))),
+            alert
+                .annotation(annotation::CAUSE)
+                .lines()
+                .take(3)
+                .map(|cause| format!("🔎 {}", escaped(cause, 200))),
         );
-        lines.extend(alert.annotations.get(annotation::TRACE_ID).map(|id| format!("trace {}", escaped(id, 32))));
+        lines.extend(
+            alert
+                .annotations
+                .get(annotation::TRACE_ID)
+                .map(|id| format!("trace {}", escaped(id, 32))),
+        );
         lines.retain(|line| !line.is_empty());
         lines.join("\n")
     }
 }
 
 fn joined(parts: impl IntoIterator<Item = String>) -> String {
-    parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(" · ")
+    parts
+        .into_iter()
+        .filter(|part| !part.is_empty())
+        .collect::<Vec<_>>()
+        .join(" · ")
 }
 
 #[cfg(test)]
@@ -147,14 +245,27 @@ mod tests {
     #[test]
     fn long_messages_are_cut_by_whole_alerts() {
         let long = "<😀>&".repeat(3000);
-        let pairs = |names: &[&str]| names.iter().map(|name| ((*name).into(), long.clone())).collect();
+        let pairs = |names: &[&str]| {
+            names
+                .iter()
+                .map(|name| ((*name).into(), long.clone()))
+                .collect()
+        };
         let mut alert = Alert::new(pairs(&["alertname", "service", "severity", "pod"]), 0);
         alert.annotations = pairs(&["summary", "log_line", "cause", "trace_id"]);
-        let notification = Notification { alerts: vec![alert; 50], ..Notification::default() };
+        let notification = Notification {
+            alerts: vec![alert; 50],
+            ..Notification::default()
+        };
         assert!(length(&notification.message(Markup::PLAIN, 3500)) <= 3500);
         let html = notification.message(Markup::HTML, 3500);
         let shown = html.matches("</code>").count();
-        assert!(shown > 1 && html.contains("50 firing") && html.contains(&format!("+{} more", 50 - shown)), "{html}");
+        assert!(
+            shown > 1
+                && html.contains("50 firing")
+                && html.contains(&format!("+{} more", 50 - shown)),
+            "{html}"
+        );
         assert!(!html.contains("<😀"), "{html}");
     }
 }

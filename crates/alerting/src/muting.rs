@@ -46,13 +46,20 @@ pub struct SilenceMatcher {
 
 impl Default for SilenceMatcher {
     fn default() -> Self {
-        SilenceMatcher { name: String::new(), value: String::new(), is_regex: false, is_equal: true }
+        SilenceMatcher {
+            name: String::new(),
+            value: String::new(),
+            is_regex: false,
+            is_equal: true,
+        }
     }
 }
 
 impl From<Matchers> for Vec<SilenceMatcher> {
     fn from(matchers: Matchers) -> Self {
-        let convert = |Matcher { name, op, value, .. }| SilenceMatcher {
+        let convert = |Matcher {
+                           name, op, value, ..
+                       }| SilenceMatcher {
             name,
             value,
             is_regex: matches!(op, MatchOp::Regex | MatchOp::NotRegex),
@@ -81,11 +88,21 @@ impl Silence {
                 (true, true) => MatchOp::Regex,
                 (true, false) => MatchOp::NotRegex,
             };
-            Matcher::new(&matcher.name, op, &matcher.value).map_err(|error| format!("matchers: {error}"))
+            Matcher::new(&matcher.name, op, &matcher.value)
+                .map_err(|error| format!("matchers: {error}"))
         };
-        let matchers = Matchers(self.matchers.iter().map(compile).collect::<Result<_, _>>()?);
-        if self.matchers.iter().all(|matcher| matcher.is_equal) && matchers.matches(&Labels::new()) {
-            return Err("matchers would mute an alert without labels: add a matcher that needs a value".into());
+        let matchers = Matchers(
+            self.matchers
+                .iter()
+                .map(compile)
+                .collect::<Result<_, _>>()?,
+        );
+        if self.matchers.iter().all(|matcher| matcher.is_equal) && matchers.matches(&Labels::new())
+        {
+            return Err(
+                "matchers would mute an alert without labels: add a matcher that needs a value"
+                    .into(),
+            );
         }
         Ok(matchers)
     }
@@ -118,8 +135,18 @@ impl Inhibition {
         let rule: Written = read(value, path)?;
         let at = |error| format!("`{path}`: {error}");
         Ok(Inhibition {
-            source: Matchers::configured(&rule.source_matchers, rule.source_match, rule.source_match_re).map_err(at)?,
-            target: Matchers::configured(&rule.target_matchers, rule.target_match, rule.target_match_re).map_err(at)?,
+            source: Matchers::configured(
+                &rule.source_matchers,
+                rule.source_match,
+                rule.source_match_re,
+            )
+            .map_err(at)?,
+            target: Matchers::configured(
+                &rule.target_matchers,
+                rule.target_match,
+                rule.target_match_re,
+            )
+            .map_err(at)?,
             equal: rule.equal,
         })
     }
@@ -129,8 +156,8 @@ impl Inhibition {
     }
 }
 
-/// Maps the values of an inhibition rule's `equal` labels to one firing source alert. A source that is not also a
-/// target is preferred.
+/// Maps the values of an inhibition rule's `equal` labels to one firing source alert. A source that
+/// is not also a target is preferred.
 type Sources<'a> = HashMap<Vec<&'a str>, &'a Alert>;
 
 /// What mutes the alerts of one tenant at one time.
@@ -141,31 +168,61 @@ pub struct Muting<'a> {
 
 impl<'a> Muting<'a> {
     /// Collects the active silences, and the alerts that inhibit others.
-    pub fn new(routing: Option<&'a Routing>, silences: &'a [Silence], alerts: &[&'a Alert], now: i64) -> Self {
-        let active = silences.iter().filter(|silence| silence.state(now) == "active");
+    pub fn new(
+        routing: Option<&'a Routing>,
+        silences: &'a [Silence],
+        alerts: &[&'a Alert],
+        now: i64,
+    ) -> Self {
+        let active = silences
+            .iter()
+            .filter(|silence| silence.state(now) == "active");
         let with_sources = |rule: &'a Inhibition| {
-            let sources = alerts.iter().filter(|alert| alert.is_firing(now) && rule.source.matches(&alert.labels));
-            let (both, only): (Vec<&Alert>, _) = sources.partition(|alert| rule.target.matches(&alert.labels));
-            (rule, both.into_iter().chain(only).map(|alert| (rule.key(alert), alert)).collect())
+            let sources = alerts
+                .iter()
+                .filter(|alert| alert.is_firing(now) && rule.source.matches(&alert.labels));
+            let (both, only): (Vec<&Alert>, _) =
+                sources.partition(|alert| rule.target.matches(&alert.labels));
+            (
+                rule,
+                both.into_iter()
+                    .chain(only)
+                    .map(|alert| (rule.key(alert), alert))
+                    .collect(),
+            )
         };
         Muting {
-            silences: active.filter_map(|silence| Some((silence, silence.compiled().ok()?))).collect(),
-            inhibitions: routing.iter().flat_map(|routing| &routing.inhibitions).map(with_sources).collect(),
+            silences: active
+                .filter_map(|silence| Some((silence, silence.compiled().ok()?)))
+                .collect(),
+            inhibitions: routing
+                .iter()
+                .flat_map(|routing| &routing.inhibitions)
+                .map(with_sources)
+                .collect(),
         }
     }
 
     /// Returns the silences that mute an alert.
     pub fn silences(&self, alert: &Alert) -> Vec<&'a Silence> {
-        self.silences.iter().filter(|(_, matchers)| matchers.matches(&alert.labels)).map(|(s, _)| *s).collect()
+        self.silences
+            .iter()
+            .filter(|(_, matchers)| matchers.matches(&alert.labels))
+            .map(|(s, _)| *s)
+            .collect()
     }
 
-    /// Returns an alert that inhibits this one. Two alerts that both match both sides of a rule do not inhibit each
-    /// other.
+    /// Returns an alert that inhibits this one. Two alerts that both match both sides of a rule do
+    /// not inhibit each other.
     pub fn inhibitor(&self, alert: &'a Alert) -> Option<&'a Alert> {
-        self.inhibitions.iter().filter(|(rule, _)| rule.target.matches(&alert.labels)).find_map(|(rule, sources)| {
-            let source = *sources.get(&rule.key(alert))?;
-            (!rule.source.matches(&alert.labels) || !rule.target.matches(&source.labels)).then_some(source)
-        })
+        self.inhibitions
+            .iter()
+            .filter(|(rule, _)| rule.target.matches(&alert.labels))
+            .find_map(|(rule, sources)| {
+                let source = *sources.get(&rule.key(alert))?;
+                (!rule.source.matches(&alert.labels) || !rule.target.matches(&source.labels))
+                    .then_some(source)
+            })
     }
 
     /// Returns whether an alert is silenced or inhibited.

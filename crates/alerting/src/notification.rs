@@ -24,17 +24,24 @@ pub struct Site {
 impl Site {
     /// Returns the labels that routes, silences and receivers see of an alert.
     pub fn labels(&self, alert: &Alert) -> Labels {
-        self.external_labels.clone().into_iter().chain(alert.labels.clone()).collect()
+        self.external_labels
+            .clone()
+            .into_iter()
+            .chain(alert.labels.clone())
+            .collect()
     }
 
     /// Returns the address of an alert's page.
     pub fn page(&self, alert: &Alert) -> Option<String> {
-        (!self.external_url.is_empty()).then(|| format!("{}/alerts/{}", self.external_url, alert.id))
+        (!self.external_url.is_empty())
+            .then(|| format!("{}/alerts/{}", self.external_url, alert.id))
     }
 
     /// Returns the link that the alert's sender gave, or else its page.
     pub fn source(&self, alert: &Alert) -> String {
-        self.page(alert).filter(|_| alert.generator_url.is_empty()).unwrap_or_else(|| alert.generator_url.clone())
+        self.page(alert)
+            .filter(|_| alert.generator_url.is_empty())
+            .unwrap_or_else(|| alert.generator_url.clone())
     }
 }
 
@@ -60,31 +67,77 @@ pub struct Notification {
 impl Notification {
     /// Creates a notification that shows whether a receiver works.
     pub fn sample(receiver: &str, site: Site, now: i64) -> Self {
-        let pairs =
-            |pairs: &[(&str, &str)]| pairs.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
-        let summary = site.locale.pick("This is a test. Nothing is wrong.", "테스트입니다. 문제는 없습니다.");
-        let mut alert = Alert::new(pairs(&[("alertname", "Test"), ("service", "bonghwa"), ("severity", "info")]), now);
+        let pairs = |pairs: &[(&str, &str)]| {
+            pairs
+                .iter()
+                .map(|(name, value)| ((*name).into(), (*value).into()))
+                .collect()
+        };
+        let summary = site.locale.pick(
+            "This is a test. Nothing is wrong.",
+            "테스트입니다. 문제는 없습니다.",
+        );
+        let mut alert = Alert::new(
+            pairs(&[
+                ("alertname", "Test"),
+                ("service", "bonghwa"),
+                ("severity", "info"),
+            ]),
+            now,
+        );
         alert.annotations = pairs(&[("summary", summary)]);
         // The test alert has no page.
-        let site = Arc::new(Site { external_url: String::new(), ..site });
-        let (receiver, group_key, group_labels) = (receiver.into(), alert.id.clone(), pairs(&[("alertname", "Test")]));
-        Notification { receiver, tenant: String::new(), group_key, group_labels, alerts: vec![alert], site, now }
+        let site = Arc::new(Site {
+            external_url: String::new(),
+            ..site
+        });
+        let (receiver, group_key, group_labels) = (
+            receiver.into(),
+            alert.id.clone(),
+            pairs(&[("alertname", "Test")]),
+        );
+        Notification {
+            receiver,
+            tenant: String::new(),
+            group_key,
+            group_labels,
+            alerts: vec![alert],
+            site,
+            now,
+        }
     }
 
     /// Returns the number of firing alerts in the notification.
     pub fn firing(&self) -> usize {
-        self.alerts.iter().filter(|alert| alert.ends_at.is_none()).count()
+        self.alerts
+            .iter()
+            .filter(|alert| alert.ends_at.is_none())
+            .count()
     }
 
-    /// Returns a number that changes when the ruler finds out more about some alerts. It is 0 while it knows nothing.
+    /// Returns a number that changes when the ruler finds out more about some alerts. It is 0 while
+    /// it knows nothing.
     pub fn evidence<'a>(alerts: impl Iterator<Item = &'a Alert>) -> u64 {
-        let names = [annotation::LOG_LINE, annotation::LOG_HISTORY, annotation::TRACE_ID, annotation::CAUSE];
-        let investigated = alerts.filter(|alert| alert.annotations.contains_key(annotation::INVESTIGATE));
-        let texts = investigated.flat_map(|alert| names.into_iter().filter_map(|name| alert.annotations.get(name)));
-        texts.fold(0, |sum: u64, text| sum.wrapping_add(hash([text.as_str()].into_iter())))
+        let names = [
+            annotation::LOG_LINE,
+            annotation::LOG_HISTORY,
+            annotation::TRACE_ID,
+            annotation::CAUSE,
+        ];
+        let investigated =
+            alerts.filter(|alert| alert.annotations.contains_key(annotation::INVESTIGATE));
+        let texts = investigated.flat_map(|alert| {
+            names
+                .into_iter()
+                .filter_map(|name| alert.annotations.get(name))
+        });
+        texts.fold(0, |sum: u64, text| {
+            sum.wrapping_add(hash([text.as_str()].into_iter()))
+        })
     }
 
-    /// Returns the data of Alertmanager's templates, with the first alerts. `Text` is the built-in message.
+    /// Returns the data of Alertmanager's templates, with the first alerts. `Text` is the built-in
+    /// message.
     pub(crate) fn data(&self, alerts: usize, message: &str) -> Value {
         let alert = |alert: &Alert| {
             object([
@@ -100,14 +153,28 @@ impl Notification {
         object([
             ("Receiver", text(&self.receiver)),
             ("Status", text(status(self.firing() > 0))),
-            ("Alerts", Value::List(self.alerts.iter().take(alerts).map(alert).collect())),
+            (
+                "Alerts",
+                Value::List(self.alerts.iter().take(alerts).map(alert).collect()),
+            ),
             ("GroupLabels", labels(&self.group_labels)),
             ("CommonLabels", labels(&self.common(|alert| &alert.labels))),
-            ("CommonAnnotations", labels(&self.common(|alert| &alert.annotations))),
+            (
+                "CommonAnnotations",
+                labels(&self.common(|alert| &alert.annotations)),
+            ),
             ("ExternalURL", text(&self.site.external_url)),
             ("Subject", text(self.subject())),
             ("Text", text(message)),
-            ("Link", text(self.alerts.first().and_then(|alert| self.site.page(alert)).unwrap_or_default())),
+            (
+                "Link",
+                text(
+                    self.alerts
+                        .first()
+                        .and_then(|alert| self.site.page(alert))
+                        .unwrap_or_default(),
+                ),
+            ),
         ])
     }
 
@@ -141,21 +208,38 @@ impl Notification {
     /// Returns the labels or annotations that all alerts share.
     pub(crate) fn common(&self, part: fn(&Alert) -> &Labels) -> Labels {
         let mut common = self.alerts.first().map(part).cloned().unwrap_or_default();
-        common.retain(|name, value| self.alerts.iter().all(|alert| part(alert).get(name) == Some(value)));
+        common.retain(|name, value| {
+            self.alerts
+                .iter()
+                .all(|alert| part(alert).get(name) == Some(value))
+        });
         common
     }
 
-    /// Builds a subject such as `[FIRING:2] Down (critical)`. Mail filters rely on this format from Alertmanager.
+    /// Builds a subject such as `[FIRING:2] Down (critical)`. Mail filters rely on this format from
+    /// Alertmanager.
     fn subject(&self) -> String {
         let values = |mut labels: Labels| {
-            labels.remove("alertname").into_iter().chain(labels.into_values()).collect::<Vec<_>>().join(" ")
+            labels
+                .remove("alertname")
+                .into_iter()
+                .chain(labels.into_values())
+                .collect::<Vec<_>>()
+                .join(" ")
         };
         let mut others = self.common(|alert| &alert.labels);
         others.retain(|name, _| !self.group_labels.contains_key(name));
-        let others = if others.is_empty() { String::new() } else { format!("({})", values(others)) };
+        let others = if others.is_empty() {
+            String::new()
+        } else {
+            format!("({})", values(others))
+        };
         match self.firing() {
             0 => format!("[RESOLVED] {} {others}", values(self.group_labels.clone())),
-            count => format!("[FIRING:{count}] {} {others}", values(self.group_labels.clone())),
+            count => format!(
+                "[FIRING:{count}] {} {others}",
+                values(self.group_labels.clone())
+            ),
         }
     }
 }

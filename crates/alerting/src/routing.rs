@@ -1,4 +1,5 @@
-//! The part of an Alertmanager file that has no secrets: routing tree, inhibition rules and time intervals.
+//! The part of an Alertmanager file that has no secrets: routing tree, inhibition rules and time
+//! intervals.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +22,8 @@ pub struct Routing {
     pub text: String,
     /// The names of all receivers.
     pub receivers: Vec<String>,
-    /// If a client posts an alert without an end time, the alert keeps firing for this many milliseconds.
+    /// If a client posts an alert without an end time, the alert keeps firing for this many
+    /// milliseconds.
     pub resolve_timeout: i64,
     root: Route,
     pub(crate) inhibitions: Vec<Inhibition>,
@@ -88,19 +90,38 @@ impl Routing {
     /// Reads an Alertmanager file in which receivers have only their names.
     pub fn parse(text: String) -> Result<Self, String> {
         let file: File = read(bonghwa_promconfig::yaml(&text)?, "")?;
-        let defaults =
-            Route { group_wait: 30_000, group_interval: 300_000, repeat_interval: 4 * 3_600_000, ..Route::default() };
+        let defaults = Route {
+            group_wait: 30_000,
+            group_interval: 300_000,
+            repeat_interval: 4 * 3_600_000,
+            ..Route::default()
+        };
         let root = file.route(file.route.clone(), &defaults, "route")?;
         if !root.matchers.0.is_empty() {
-            return Err("`route` has matchers, but it must take all alerts: move them into `route.routes`".into());
+            return Err(
+                "`route` has matchers, but it must take all alerts: move them into `route.routes`"
+                    .into(),
+            );
         }
         let inhibition = |(at, rule)| Inhibition::read(rule, &format!("inhibit_rules[{at}]"));
         Ok(Routing {
             text,
             root,
-            resolve_timeout: file.global.get("resolve_timeout").map_or(300_000, |timeout| timeout.millis()),
-            receivers: file.receivers.into_iter().map(|receiver| receiver.name).collect(),
-            inhibitions: file.inhibit_rules.into_iter().enumerate().map(inhibition).collect::<Result<_, _>>()?,
+            resolve_timeout: file
+                .global
+                .get("resolve_timeout")
+                .map_or(300_000, |timeout| timeout.millis()),
+            receivers: file
+                .receivers
+                .into_iter()
+                .map(|receiver| receiver.name)
+                .collect(),
+            inhibitions: file
+                .inhibit_rules
+                .into_iter()
+                .enumerate()
+                .map(inhibition)
+                .collect::<Result<_, _>>()?,
         })
     }
 
@@ -114,13 +135,22 @@ impl File {
     fn route(&self, value: Value, parent: &Route, path: &str) -> Result<Route, String> {
         let written: WrittenRoute = read(value, path)?;
         let at = |error| format!("`{path}`: {error}");
-        let matchers = Matchers::configured(&written.matchers, written.r#match, written.match_re).map_err(at)?;
+        let matchers = Matchers::configured(&written.matchers, written.r#match, written.match_re)
+            .map_err(at)?;
         let mut route = Route {
             receiver: written.receiver.unwrap_or_else(|| parent.receiver.clone()),
             group_wait: written.group_wait.map_or(parent.group_wait, Span::millis),
-            group_interval: written.group_interval.map_or(parent.group_interval, Span::millis),
-            repeat_interval: written.repeat_interval.map_or(parent.repeat_interval, Span::millis),
-            key: if parent.key.is_empty() { matchers.to_string() } else { format!("{}/{matchers}", parent.key) },
+            group_interval: written
+                .group_interval
+                .map_or(parent.group_interval, Span::millis),
+            repeat_interval: written
+                .repeat_interval
+                .map_or(parent.repeat_interval, Span::millis),
+            key: if parent.key.is_empty() {
+                matchers.to_string()
+            } else {
+                format!("{}/{matchers}", parent.key)
+            },
             group_by: written.group_by.unwrap_or_else(|| parent.group_by.clone()),
             matchers,
             continues: written.r#continue,
@@ -128,25 +158,47 @@ impl File {
             active_in: self.intervals(&written.active_time_intervals).map_err(at)?,
             children: Vec::new(),
         };
-        if self.receivers.iter().all(|receiver| receiver.name != route.receiver) {
-            return Err(format!("`{path}.receiver` is {:?}: name one of those in `receivers`", route.receiver));
+        if self
+            .receivers
+            .iter()
+            .all(|receiver| receiver.name != route.receiver)
+        {
+            return Err(format!(
+                "`{path}.receiver` is {:?}: name one of those in `receivers`",
+                route.receiver
+            ));
         }
         if route.group_interval == 0 || route.repeat_interval == 0 {
-            return Err(at("group_interval or repeat_interval is 0: give 1s or more".into()));
+            return Err(at(
+                "group_interval or repeat_interval is 0: give 1s or more".into(),
+            ));
         }
         let child = |(at, child)| self.route(child, &route, &format!("{path}.routes[{at}]"));
-        route.children = written.routes.into_iter().enumerate().map(child).collect::<Result<_, _>>()?;
+        route.children = written
+            .routes
+            .into_iter()
+            .enumerate()
+            .map(child)
+            .collect::<Result<_, _>>()?;
         Ok(route)
     }
 
     fn intervals(&self, names: &[String]) -> Result<Vec<Interval>, String> {
         let mut all = Vec::new();
         for name in names {
-            let named = self.time_intervals.iter().chain(&self.mute_time_intervals).find(|named| named.name == *name);
-            let named =
-                named.ok_or_else(|| format!("there is no time interval {name:?}: add it to `time_intervals`"))?;
+            let named = self
+                .time_intervals
+                .iter()
+                .chain(&self.mute_time_intervals)
+                .find(|named| named.name == *name);
+            let named = named.ok_or_else(|| {
+                format!("there is no time interval {name:?}: add it to `time_intervals`")
+            })?;
             for value in &named.time_intervals {
-                all.push(Interval::read(value.clone()).map_err(|error| format!("time interval {name:?}: {error}"))?);
+                all.push(
+                    Interval::read(value.clone())
+                        .map_err(|error| format!("time interval {name:?}: {error}"))?,
+                );
             }
         }
         Ok(all)
@@ -156,25 +208,37 @@ impl File {
 impl Route {
     /// Returns the labels that an alert's group has on this route.
     pub fn group_labels(&self, labels: &Labels) -> Labels {
-        let grouped = labels.iter().filter(|(name, _)| self.group_by.iter().any(|by| by == *name || by == "..."));
-        grouped.map(|(name, value)| (name.clone(), value.clone())).collect()
+        let grouped = labels
+            .iter()
+            .filter(|(name, _)| self.group_by.iter().any(|by| by == *name || by == "..."));
+        grouped
+            .map(|(name, value)| (name.clone(), value.clone()))
+            .collect()
     }
 
     /// Returns the key of a group, as Alertmanager writes it.
     pub fn group_key(&self, group_labels: &Labels) -> String {
-        let pairs: Vec<String> = group_labels.iter().map(|(name, value)| format!("{name}={}", quote(value))).collect();
+        let pairs: Vec<String> = group_labels
+            .iter()
+            .map(|(name, value)| format!("{name}={}", quote(value)))
+            .collect();
         format!("{}:{{{}}}", self.key, pairs.join(", "))
     }
 
     /// Returns whether the route's time intervals mute it now.
     pub fn is_muted(&self, now: i64) -> bool {
-        let within = |intervals: &[Interval]| intervals.iter().any(|interval| interval.contains(now));
+        let within =
+            |intervals: &[Interval]| intervals.iter().any(|interval| interval.contains(now));
         within(&self.muted_in) || !(self.active_in.is_empty() || within(&self.active_in))
     }
 
     fn leaves(&self, labels: &Labels) -> Vec<&Route> {
         let mut found = Vec::new();
-        for child in self.children.iter().filter(|child| child.matchers.matches(labels)) {
+        for child in self
+            .children
+            .iter()
+            .filter(|child| child.matchers.matches(labels))
+        {
             found.extend(child.leaves(labels));
             if !child.continues {
                 break;

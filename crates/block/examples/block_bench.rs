@@ -1,7 +1,13 @@
 //! Measures the CPU time and the bytes per row of blocks, on generated logs, spans or metrics.
 //!
-//! `cargo run --release -p bonghwa-block --example block_bench -- [logs|spans|metrics] [million rows]`
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::disallowed_methods, clippy::needless_range_loop)]
+//! `cargo run --release -p bonghwa-block --example block_bench -- [logs|spans|metrics] [million
+//! rows]`
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::disallowed_methods,
+    clippy::needless_range_loop
+)]
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -28,7 +34,10 @@ fn resource(pod: usize) -> Resource {
         service_name: service.clone(),
         attributes: vec![
             ("service.name".into(), text(&service)),
-            ("k8s.pod.name".into(), text(&format!("{service}-7d9f8b6c5-{pod:05}"))),
+            (
+                "k8s.pod.name".into(),
+                text(&format!("{service}-7d9f8b6c5-{pod:05}")),
+            ),
             ("k8s.namespace.name".into(), text("shop")),
             ("host.name".into(), text(&format!("node-{}", pod % 12))),
         ],
@@ -53,12 +62,23 @@ fn logs(rows: usize, rng: &mut StdRng) -> Vec<Batch> {
     for b in 0..rows.div_ceil(per_batch) {
         let mut batch = LogBatch::default();
         batch.common.resources.push(resource(b % PODS));
-        batch.common.scopes.push(Scope { name: "logger".into(), ..Default::default() });
+        batch.common.scopes.push(Scope {
+            name: "logger".into(),
+            ..Default::default()
+        });
         for i in 0..per_batch.min(rows - b * per_batch) {
             let template = rng.random_range(0..8);
             let mut parts = TEMPLATES[template].split("{}");
-            let (a, b_) = (rng.random_range(0..1_000_000u32), rng.random_range(0..1000u32));
-            let text = format!("{}{a}{}{b_}{}", parts.next().unwrap(), parts.next().unwrap(), parts.next().unwrap());
+            let (a, b_) = (
+                rng.random_range(0..1_000_000u32),
+                rng.random_range(0..1000u32),
+            );
+            let text = format!(
+                "{}{a}{}{b_}{}",
+                parts.next().unwrap(),
+                parts.next().unwrap(),
+                parts.next().unwrap()
+            );
             let severity = [9u8, 9, 9, 9, 5, 9, 13, 17][template];
             let body = batch.common.arena.push(text.as_bytes());
             let level = batch.common.arena.push(match severity {
@@ -68,10 +88,17 @@ fn logs(rows: usize, rng: &mut StdRng) -> Vec<Batch> {
                 _ => b"ERROR",
             });
             let key = batch.common.keys.id("http.method");
-            let method = batch.common.arena.push(["GET", "POST", "PUT"][rng.random_range(0..3usize)].as_bytes());
+            let method = batch
+                .common
+                .arena
+                .push(["GET", "POST", "PUT"][rng.random_range(0..3usize)].as_bytes());
             batch.attributes.push(key, Kind::Str, method.0);
             let key = batch.common.keys.id("http.status_code");
-            batch.attributes.push(key, Kind::Int, [200, 200, 200, 404, 500][rng.random_range(0..5usize)]);
+            batch.attributes.push(
+                key,
+                Kind::Int,
+                [200, 200, 200, 404, 500][rng.random_range(0..5usize)],
+            );
             batch.push_row(LogRow {
                 time: START + ((b * per_batch + i) as i64) * step + rng.random_range(0..step),
                 severity_number: severity,
@@ -94,8 +121,14 @@ fn spans(rows: usize, rng: &mut StdRng) -> Vec<Batch> {
     let mut pending: Vec<SpanBatch> = Vec::new();
     let fresh = |service: usize, turn: usize| {
         let mut batch = SpanBatch::default();
-        batch.common.resources.push(resource(service + SERVICES * (turn % (PODS / SERVICES))));
-        batch.common.scopes.push(Scope { name: "tracer".into(), ..Default::default() });
+        batch
+            .common
+            .resources
+            .push(resource(service + SERVICES * (turn % (PODS / SERVICES))));
+        batch.common.scopes.push(Scope {
+            name: "tracer".into(),
+            ..Default::default()
+        });
         batch
     };
     for service in 0..SERVICES {
@@ -115,12 +148,29 @@ fn spans(rows: usize, rng: &mut StdRng) -> Vec<Batch> {
                 batch.attributes.push(key, Kind::Str, value.0);
             };
             text("http.method", ["GET", "POST"][rng.random_range(0..2usize)]);
-            text("url.path", &format!("/api/v1/resource/{}", rng.random_range(0..2000)));
-            text("client.address", &format!("10.0.{}.{}", rng.random_range(0..8), rng.random_range(0..256)));
+            text(
+                "url.path",
+                &format!("/api/v1/resource/{}", rng.random_range(0..2000)),
+            );
+            text(
+                "client.address",
+                &format!(
+                    "10.0.{}.{}",
+                    rng.random_range(0..8),
+                    rng.random_range(0..256)
+                ),
+            );
             text("user.id", &format!("user-{}", rng.random_range(0..100_000)));
             let key = batch.common.keys.id("http.status_code");
-            batch.attributes.push(key, Kind::Int, [200, 200, 200, 404, 500][rng.random_range(0..5usize)]);
-            let name = batch.common.arena.push(format!("operation-{}", rng.random_range(0..4)).as_bytes());
+            batch.attributes.push(
+                key,
+                Kind::Int,
+                [200, 200, 200, 404, 500][rng.random_range(0..5usize)],
+            );
+            let name = batch
+                .common
+                .arena
+                .push(format!("operation-{}", rng.random_range(0..4)).as_bytes());
             let begin = start + service as i64 * 100_000 + rng.random_range(0..50_000);
             batch.push_row(SpanRow {
                 trace_id,
@@ -150,27 +200,39 @@ fn spans(rows: usize, rng: &mut StdRng) -> Vec<Batch> {
 }
 
 fn metrics(series: usize, samples: usize, rng: &mut StdRng) -> Vec<Batch> {
-    let mut values: Vec<f64> = (0..series).map(|_| rng.random_range(0..1000) as f64).collect();
+    let mut values: Vec<f64> = (0..series)
+        .map(|_| rng.random_range(0..1000) as f64)
+        .collect();
     let mut batches = Vec::new();
     for step in 0..samples {
         for pod in 0..PODS {
             let mut batch = MetricBatch::default();
             batch.common.resources.push(resource(pod));
-            batch.common.scopes.push(Scope { name: "meter".into(), ..Default::default() });
+            batch.common.scopes.push(Scope {
+                name: "meter".into(),
+                ..Default::default()
+            });
             let time = START + step as i64 * 15_000_000_000;
             for id in (pod..series).step_by(PODS) {
                 let name = format!("metric_{}", id / PODS % 50);
-                let metric = batch.metrics.iter().position(|m| m.name == name).unwrap_or_else(|| {
-                    batch.metrics.push(Metric {
-                        name,
-                        metric_type: MetricType::Sum,
-                        temporality: 2,
-                        monotonic: true,
-                        ..Default::default()
+                let metric = batch
+                    .metrics
+                    .iter()
+                    .position(|m| m.name == name)
+                    .unwrap_or_else(|| {
+                        batch.metrics.push(Metric {
+                            name,
+                            metric_type: MetricType::Sum,
+                            temporality: 2,
+                            monotonic: true,
+                            ..Default::default()
+                        });
+                        batch.metrics.len() - 1
                     });
-                    batch.metrics.len() - 1
-                });
-                for (k, v) in [("route", format!("/r/{}", id % 40)), ("method", format!("m{}", id % 3))] {
+                for (k, v) in [
+                    ("route", format!("/r/{}", id % 40)),
+                    ("method", format!("m{}", id % 3)),
+                ] {
                     let key = batch.common.keys.id(k);
                     let value = batch.common.arena.push(v.as_bytes());
                     batch.attributes.push(key, Kind::Str, value.0);
@@ -201,20 +263,39 @@ fn metrics(series: usize, samples: usize, rng: &mut StdRng) -> Vec<Batch> {
 
 fn cpu() -> Duration {
     let stat = std::fs::read_to_string("/proc/self/schedstat").unwrap_or_default();
-    Duration::from_nanos(stat.split(' ').next().and_then(|v| v.parse().ok()).unwrap_or(0))
+    Duration::from_nanos(
+        stat.split(' ')
+            .next()
+            .and_then(|v| v.parse().ok())
+            .unwrap_or(0),
+    )
 }
 
 fn run(signal: Signal, batches: Vec<Batch>, keep: Option<&str>) {
     let items: usize = batches.iter().map(Batch::rows).sum();
     let heap: usize = batches.iter().map(Batch::heap_bytes).sum();
     let tenant = TenantId::default_tenant();
-    let batches: Vec<_> = batches.into_iter().map(|b| (tenant.clone(), Arc::new(b))).collect();
+    let batches: Vec<_> = batches
+        .into_iter()
+        .map(|b| (tenant.clone(), Arc::new(b)))
+        .collect();
     let mut best = Duration::MAX;
     let mut block = None;
     for _ in 0..3 {
         let start = cpu();
         let options = WriteOptions::default();
-        block = Some(write_l0(signal, "p-0001", 0, 9, "a/b.parquet".into(), &batches, &options).unwrap());
+        block = Some(
+            write_l0(
+                signal,
+                "p-0001",
+                0,
+                9,
+                "a/b.parquet".into(),
+                &batches,
+                &options,
+            )
+            .unwrap(),
+        );
         best = best.min(cpu() - start);
     }
     let block = block.unwrap();
@@ -231,19 +312,40 @@ fn run(signal: Signal, batches: Vec<Batch>, keep: Option<&str>) {
     if let Some(dir) = keep {
         std::fs::write(format!("{dir}/{signal}.parquet"), &block.bytes).unwrap();
     }
-    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .build()
+        .unwrap();
     runtime.block_on(async {
         let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
-        store.put(&"a/b.parquet".into(), block.bytes.clone().into()).await.unwrap();
+        store
+            .put(&"a/b.parquet".into(), block.bytes.clone().into())
+            .await
+            .unwrap();
         let mut inspection = inspect(&store, "a/b.parquet").await.unwrap();
         inspection.columns.sort_by_key(|c| -c.compressed_bytes);
-        for column in inspection.columns.iter().filter(|c| c.bytes_per_item >= 0.02) {
-            println!("    {:32} {:6.2}  {}", column.name, column.bytes_per_item, column.encodings.join(" "));
+        for column in inspection
+            .columns
+            .iter()
+            .filter(|c| c.bytes_per_item >= 0.02)
+        {
+            println!(
+                "    {:32} {:6.2}  {}",
+                column.name,
+                column.bytes_per_item,
+                column.encodings.join(" ")
+            );
         }
         for (kind, bytes) in &inspection.index_bytes {
-            println!("    index of {kind:23} {:6.2}", *bytes as f64 / items as f64);
+            println!(
+                "    index of {kind:23} {:6.2}",
+                *bytes as f64 / items as f64
+            );
         }
-        println!("    footer {:25} {:6.2}", "", inspection.footer_bytes as f64 / items as f64);
+        println!(
+            "    footer {:25} {:6.2}",
+            "",
+            inspection.footer_bytes as f64 / items as f64
+        );
         scan(&store, &block.block, items).await;
     });
 }
@@ -252,14 +354,23 @@ async fn scan(store: &Arc<dyn ObjectStore>, block: &bonghwa_protocol::v1::Block,
     use bonghwa_block::{BlockReader, Column, FooterCache, Predicate, ScanRequest, base_columns};
     use futures::TryStreamExt;
     let signal = block.model_signal().unwrap();
-    let all: Vec<Column> = base_columns(signal).iter().map(|c| Column::Base(c.name)).collect();
+    let all: Vec<Column> = base_columns(signal)
+        .iter()
+        .map(|c| Column::Base(c.name))
+        .collect();
     let request = |columns: &[Column], predicate| ScanRequest {
         tenant: TenantId::default_tenant(),
         columns: columns.to_vec(),
         predicate,
     };
-    let needle = Predicate { tokens: vec!["nowhere_to_be_found".into()], ..Default::default() };
-    let trace = Predicate { trace_ids: Some(vec![[7; 16]]), ..Default::default() };
+    let needle = Predicate {
+        tokens: vec!["nowhere_to_be_found".into()],
+        ..Default::default()
+    };
+    let trace = Predicate {
+        trace_ids: Some(vec![[7; 16]]),
+        ..Default::default()
+    };
     for (name, columns, predicate) in [
         ("all columns", &all[..], Predicate::default()),
         ("count", &[], Predicate::default()),
@@ -267,11 +378,20 @@ async fn scan(store: &Arc<dyn ObjectStore>, block: &bonghwa_protocol::v1::Block,
         ("trace", &all, trace),
     ] {
         let (start, wall) = (cpu(), Instant::now());
-        let reader =
-            BlockReader::open(Arc::clone(store), Arc::new(block.clone()), &FooterCache::new(1 << 26)).await.unwrap();
+        let reader = BlockReader::open(
+            Arc::clone(store),
+            Arc::new(block.clone()),
+            &FooterCache::new(1 << 26),
+        )
+        .await
+        .unwrap();
         let plan = reader.plan(&request(columns, predicate)).await.unwrap();
         let stats = plan.stats;
-        let rows: usize = reader.scan(plan).try_fold(0, |n, b| async move { Ok(n + b.num_rows()) }).await.unwrap();
+        let rows: usize = reader
+            .scan(plan)
+            .try_fold(0, |n, b| async move { Ok(n + b.num_rows()) })
+            .await
+            .unwrap();
         println!(
             "  scan {name:12} {rows:8} rows, {:.2} ms ({:.3} us CPU per item of the block), {}/{} granules",
             wall.elapsed().as_secs_f64() * 1e3,

@@ -31,7 +31,8 @@ pub enum ValueType {
     Float64,
     /// The column holds booleans. Values of other types become null.
     Boolean,
-    /// Each value with its own type, as [`crate::Variant`] encodes it. No stored column has this type.
+    /// Each value with its own type, as [`crate::Variant`] encodes it. No stored column has this
+    /// type.
     Variant,
 }
 
@@ -47,8 +48,8 @@ impl ValueType {
     }
 }
 
-/// Chooses the column type for an attribute whose values have these kinds (a set of [`Kind::bit`]). Null values are
-/// ignored.
+/// Chooses the column type for an attribute whose values have these kinds (a set of [`Kind::bit`]).
+/// Null values are ignored.
 pub fn value_type(kinds: u32) -> ValueType {
     const INT: u32 = 1 << Kind::Int as u8;
     const DOUBLE: u32 = 1 << Kind::Double as u8;
@@ -77,16 +78,26 @@ pub enum Column {
         /// The type in which the values are returned.
         value_type: ValueType,
     },
-    /// A list that holds one field, such as the time, of all samples of a series. The name must be in [`LISTS`]. A scan
-    /// with such a column returns one row per series and time range, not per sample. It cannot include base columns
-    /// that differ between samples.
+    /// A list that holds one field, such as the time, of all samples of a series. The name must be
+    /// in [`LISTS`]. A scan with such a column returns one row per series and time range, not per
+    /// sample. It cannot include base columns that differ between samples.
     List(&'static str),
 }
 
-/// The sample fields that can be read as lists, with one nullable item per sample. A list is null if no sample of the
-/// series has the field. `start_times` has a single item if all samples share it.
-pub const LISTS: [&str; 9] =
-    ["times", "values", "ints", "start_times", "counts", "sums", "flags", "buckets", "exemplars"];
+/// The sample fields that can be read as lists, with one nullable item per sample. A list is null
+/// if no sample of the series has the field. `start_times` has a single item if all samples share
+/// it.
+pub const LISTS: [&str; 9] = [
+    "times",
+    "values",
+    "ints",
+    "start_times",
+    "counts",
+    "sums",
+    "flags",
+    "buckets",
+    "exemplars",
+];
 
 /// Returns the type of the items in the named sample list.
 fn list_item(name: &str) -> DataType {
@@ -103,9 +114,20 @@ impl Column {
     /// Converts the column to a protobuf message.
     pub fn to_proto(&self) -> v1::Column {
         match self {
-            Column::Base(name) => v1::Column { base: (*name).to_owned(), ..Default::default() },
-            Column::List(name) => v1::Column { base: (*name).to_owned(), list: true, ..Default::default() },
-            Column::Attribute { scope, key, value_type } => v1::Column {
+            Column::Base(name) => v1::Column {
+                base: (*name).to_owned(),
+                ..Default::default()
+            },
+            Column::List(name) => v1::Column {
+                base: (*name).to_owned(),
+                list: true,
+                ..Default::default()
+            },
+            Column::Attribute {
+                scope,
+                key,
+                value_type,
+            } => v1::Column {
                 base: String::new(),
                 list: false,
                 scope: match scope {
@@ -125,10 +147,13 @@ impl Column {
         }
     }
 
-    /// Reads a column from a protobuf message. Fails on a base column that the signal does not have.
+    /// Reads a column from a protobuf message. Fails on a base column that the signal does not
+    /// have.
     pub fn from_proto(signal: Signal, message: v1::Column) -> Result<Column, BlockError> {
         if message.list {
-            let list = LISTS.iter().find(|name| **name == message.base && signal == Signal::Metrics);
+            let list = LISTS
+                .iter()
+                .find(|name| **name == message.base && signal == Signal::Metrics);
             return list.map(|name| Column::List(name)).ok_or_else(|| {
                 BlockError::Request(format!(
                     "{signal} has no list {:?}: metrics have {}",
@@ -175,7 +200,10 @@ impl BaseColumn {
     fn field(&self) -> Field {
         let field = Field::new(self.name, self.data_type.clone(), self.nullable);
         if self.json {
-            field.with_metadata(HashMap::from([("ARROW:extension:name".to_owned(), "arrow.json".to_owned())]))
+            field.with_metadata(HashMap::from([(
+                "ARROW:extension:name".to_owned(),
+                "arrow.json".to_owned(),
+            )]))
         } else {
             field
         }
@@ -299,10 +327,16 @@ pub fn base_columns(signal: Signal) -> &'static [BaseColumn] {
 
 /// Returns the base column with this name.
 pub fn base_column(signal: Signal, name: &str) -> Result<&'static BaseColumn, BlockError> {
-    base_columns(signal).iter().find(|c| c.name == name).ok_or_else(|| {
-        let names: Vec<&str> = base_columns(signal).iter().map(|c| c.name).collect();
-        BlockError::Request(format!("{signal} has no column {name:?}: it has {}", names.join(", ")))
-    })
+    base_columns(signal)
+        .iter()
+        .find(|c| c.name == name)
+        .ok_or_else(|| {
+            let names: Vec<&str> = base_columns(signal).iter().map(|c| c.name).collect();
+            BlockError::Request(format!(
+                "{signal} has no column {name:?}: it has {}",
+                names.join(", ")
+            ))
+        })
 }
 
 /// Returns the name of the column that holds the time of a row.
@@ -313,26 +347,35 @@ pub fn time_column(signal: Signal) -> &'static str {
     }
 }
 
-/// Returns the Arrow field of a column. An attribute's field has its key as its name. A base column that the signal
-/// does not have becomes a nullable text field.
+/// Returns the Arrow field of a column. An attribute's field has its key as its name. A base column
+/// that the signal does not have becomes a nullable text field.
 pub fn field(signal: Signal, column: &Column) -> Field {
     match column {
-        Column::Base(name) => {
-            base_column(signal, name).map_or_else(|_| Field::new(*name, DataType::Utf8, true), BaseColumn::field)
-        }
-        Column::Attribute { key, value_type, .. } => Field::new(&**key, value_type.data_type(), true),
+        Column::Base(name) => base_column(signal, name).map_or_else(
+            |_| Field::new(*name, DataType::Utf8, true),
+            BaseColumn::field,
+        ),
+        Column::Attribute {
+            key, value_type, ..
+        } => Field::new(&**key, value_type.data_type(), true),
         Column::List(name) => list_field(name),
     }
 }
 
 /// Returns the Arrow field of a sample list, in both the physical and the logical schema.
 pub(crate) fn list_field(name: &str) -> Field {
-    Field::new(name, DataType::List(Arc::new(Field::new("element", list_item(name), true))), true)
+    Field::new(
+        name,
+        DataType::List(Arc::new(Field::new("element", list_item(name), true))),
+        true,
+    )
 }
 
 /// Returns the schema of a batch with these columns.
 pub fn schema(signal: Signal, columns: &[Column]) -> SchemaRef {
-    Arc::new(Schema::new(columns.iter().map(|c| field(signal, c)).collect::<Vec<_>>()))
+    Arc::new(Schema::new(
+        columns.iter().map(|c| field(signal, c)).collect::<Vec<_>>(),
+    ))
 }
 
 #[cfg(test)]
@@ -363,22 +406,52 @@ mod tests {
         for signal in Signal::ALL {
             for base in base_columns(signal) {
                 let column = Column::Base(base.name);
-                assert_eq!(Column::from_proto(signal, column.to_proto()).unwrap(), column);
+                assert_eq!(
+                    Column::from_proto(signal, column.to_proto()).unwrap(),
+                    column
+                );
             }
         }
-        for scope in [AttributeScope::Any, AttributeScope::Resource, AttributeScope::Record] {
-            for value_type in [ValueType::String, ValueType::Int64, ValueType::Float64, ValueType::Boolean] {
-                let column = Column::Attribute { scope, key: "http.route".into(), value_type };
-                assert_eq!(Column::from_proto(Signal::Logs, column.to_proto()).unwrap(), column);
+        for scope in [
+            AttributeScope::Any,
+            AttributeScope::Resource,
+            AttributeScope::Record,
+        ] {
+            for value_type in [
+                ValueType::String,
+                ValueType::Int64,
+                ValueType::Float64,
+                ValueType::Boolean,
+            ] {
+                let column = Column::Attribute {
+                    scope,
+                    key: "http.route".into(),
+                    value_type,
+                };
+                assert_eq!(
+                    Column::from_proto(Signal::Logs, column.to_proto()).unwrap(),
+                    column
+                );
             }
         }
         for list in LISTS {
             let column = Column::List(list);
-            assert_eq!(Column::from_proto(Signal::Metrics, column.to_proto()).unwrap(), column);
+            assert_eq!(
+                Column::from_proto(Signal::Metrics, column.to_proto()).unwrap(),
+                column
+            );
             assert!(Column::from_proto(Signal::Logs, column.to_proto()).is_err());
         }
-        let unknown = v1::Column { base: "colour".into(), ..Default::default() };
-        let error = Column::from_proto(Signal::Logs, unknown).unwrap_err().to_string();
-        assert!(error.contains("\"colour\"") && error.contains("severity_number"), "{error}");
+        let unknown = v1::Column {
+            base: "colour".into(),
+            ..Default::default()
+        };
+        let error = Column::from_proto(Signal::Logs, unknown)
+            .unwrap_err()
+            .to_string();
+        assert!(
+            error.contains("\"colour\"") && error.contains("severity_number"),
+            "{error}"
+        );
     }
 }

@@ -1,5 +1,5 @@
-//! Describes a set of batches: counts, time range, services, attributes and their types. Queries read the description
-//! from the catalog, and the writer uses it to choose a block's layout.
+//! Describes a set of batches: counts, time range, services, attributes and their types. Queries
+//! read the description from the catalog, and the writer uses it to choose a block's layout.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -107,7 +107,8 @@ impl Describer {
         }
     }
 
-    /// Adds the samples of a thin batch. Each sample is counted with the attributes of the row that holds its labels.
+    /// Adds the samples of a thin batch. Each sample is counted with the attributes of the row that
+    /// holds its labels.
     fn add_thin(&mut self, thin: &ThinBatch) {
         self.items += thin.rows() as u64;
         let mut told: Vec<Vec<u32>> = vec![Vec::new(); thin.label_batches().len()];
@@ -126,13 +127,24 @@ impl Describer {
                 resources[common.groups[group].resource as usize] += 1;
             }
             self.add_resources(common, &resources);
-            self.add_attributes(common, attributes, rows.iter().flat_map(|row| attributes.range(*row as usize)));
+            self.add_attributes(
+                common,
+                attributes,
+                rows.iter().flat_map(|row| attributes.range(*row as usize)),
+            );
         }
     }
 
     fn add_resources(&mut self, common: &Common, rows: &[u64]) {
-        for (resource, rows) in common.resources.iter().zip(rows.iter().copied()).filter(|(_, rows)| *rows > 0) {
-            if self.services.len() <= MAX_SERVICES && !self.services.contains(&resource.service_name) {
+        for (resource, rows) in common
+            .resources
+            .iter()
+            .zip(rows.iter().copied())
+            .filter(|(_, rows)| *rows > 0)
+        {
+            if self.services.len() <= MAX_SERVICES
+                && !self.services.contains(&resource.service_name)
+            {
                 self.services.insert(resource.service_name.clone());
             }
             for (key, value) in &resource.attributes {
@@ -141,24 +153,52 @@ impl Describer {
                     _ => 8,
                 };
                 let nan = matches!(value, Value::Double(v) if v.is_nan());
-                let stats = KeyStats { kinds: value.kind().bit(), rows, bytes: rows * size, nan };
-                self.resource.entry_ref(key.as_str()).or_default().merge(&stats);
+                let stats = KeyStats {
+                    kinds: value.kind().bit(),
+                    rows,
+                    bytes: rows * size,
+                    nan,
+                };
+                self.resource
+                    .entry_ref(key.as_str())
+                    .or_default()
+                    .merge(&stats);
             }
         }
     }
 
-    fn add_attributes(&mut self, common: &Common, attributes: &Attributes, entries: impl Iterator<Item = usize>) {
+    fn add_attributes(
+        &mut self,
+        common: &Common,
+        attributes: &Attributes,
+        entries: impl Iterator<Item = usize>,
+    ) {
         let mut stats = vec![KeyStats::default(); common.keys.names().len()];
         for entry in entries {
             let (kind, bits) = (attributes.kinds[entry], attributes.values[entry]);
-            let Some(stats) = stats.get_mut(attributes.keys[entry] as usize) else { continue };
+            let Some(stats) = stats.get_mut(attributes.keys[entry] as usize) else {
+                continue;
+            };
             stats.rows += 1;
             stats.kinds |= 1 << (kind & 31);
-            stats.bytes += if kind == Kind::Str as u8 { 1 + u64::from(Ref(bits).0 as u32) } else { 8 };
+            stats.bytes += if kind == Kind::Str as u8 {
+                1 + u64::from(Ref(bits).0 as u32)
+            } else {
+                8
+            };
             stats.nan |= kind == Kind::Double as u8 && f64::from_bits(bits).is_nan();
         }
-        for (key, stats) in common.keys.names().iter().zip(&stats).filter(|(_, s)| s.rows > 0) {
-            self.record.entry_ref(key.as_str()).or_default().merge(stats);
+        for (key, stats) in common
+            .keys
+            .names()
+            .iter()
+            .zip(&stats)
+            .filter(|(_, s)| s.rows > 0)
+        {
+            self.record
+                .entry_ref(key.as_str())
+                .or_default()
+                .merge(stats);
         }
     }
 
@@ -167,20 +207,29 @@ impl Describer {
         self.items += other.items;
         self.min_time = self.min_time.min(other.min_time);
         self.max_time = self.max_time.max(other.max_time);
-        for (mine, theirs) in [(&mut self.resource, &other.resource), (&mut self.record, &other.record)] {
+        for (mine, theirs) in [
+            (&mut self.resource, &other.resource),
+            (&mut self.record, &other.record),
+        ] {
             for (key, stats) in theirs {
                 mine.entry_ref(key.as_str()).or_default().merge(stats);
             }
         }
     }
 
-    /// Returns the description as the catalog holds it. The field `rows` is set to the same count as `items`, and
-    /// `row_groups` is empty.
+    /// Returns the description as the catalog holds it. The field `rows` is set to the same count
+    /// as `items`, and `row_groups` is empty.
     pub fn finish(self, tenant: &TenantId) -> v1::TenantRows {
         let mut attributes = BTreeMap::new();
-        let scopes = [(v1::AttributeScope::Resource, &self.resource), (v1::AttributeScope::Record, &self.record)];
+        let scopes = [
+            (v1::AttributeScope::Resource, &self.resource),
+            (v1::AttributeScope::Record, &self.record),
+        ];
         for (scope, keys) in scopes {
-            attributes.extend(keys.iter().map(|(key, stats)| ((scope as i32, key.as_str()), stats.kinds)));
+            attributes.extend(
+                keys.iter()
+                    .map(|(key, stats)| ((scope as i32, key.as_str()), stats.kinds)),
+            );
         }
         v1::TenantRows {
             tenant: tenant.as_str().to_owned(),
@@ -189,12 +238,20 @@ impl Describer {
             items: self.items,
             min_time: self.min_time,
             max_time: self.max_time,
-            services: if self.services.len() > MAX_SERVICES { Vec::new() } else { self.services.into_iter().collect() },
+            services: if self.services.len() > MAX_SERVICES {
+                Vec::new()
+            } else {
+                self.services.into_iter().collect()
+            },
             attributes_complete: attributes.len() <= MAX_ATTRIBUTES,
             attributes: attributes
                 .into_iter()
                 .take(MAX_ATTRIBUTES)
-                .map(|((scope, key), kinds)| v1::AttributeType { scope, key: key.to_owned(), kinds })
+                .map(|((scope, key), kinds)| v1::AttributeType {
+                    scope,
+                    key: key.to_owned(),
+                    kinds,
+                })
                 .collect(),
         }
     }

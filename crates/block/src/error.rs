@@ -23,7 +23,9 @@ pub enum BlockError {
         what: String,
     },
     /// A newer Bonghwa release wrote the block.
-    #[error("block {path} has version {found}, this build reads up to {supported}: upgrade this node")]
+    #[error(
+        "block {path} has version {found}, this build reads up to {supported}: upgrade this node"
+    )]
     Version {
         /// The object's path in the store.
         path: String,
@@ -64,15 +66,24 @@ impl BlockError {
     }
 
     pub(crate) fn damaged(path: impl ToString, what: impl ToString) -> Self {
-        BlockError::Damaged { path: path.to_string(), what: what.to_string() }
+        BlockError::Damaged {
+            path: path.to_string(),
+            what: what.to_string(),
+        }
     }
 
     pub(crate) fn write(what: impl ToString) -> Self {
-        BlockError::Write { path: String::new(), what: what.to_string() }
+        BlockError::Write {
+            path: String::new(),
+            what: what.to_string(),
+        }
     }
 
     pub(crate) fn store(path: &Path, source: object_store::Error) -> Self {
-        BlockError::Store { path: path.to_string(), source }
+        BlockError::Store {
+            path: path.to_string(),
+            source,
+        }
     }
 
     /// Classifies an error of the Parquet reader as a store failure or as damage.
@@ -89,11 +100,23 @@ impl BlockError {
     /// Adds the object's path to an error that was created without it.
     pub(crate) fn at(self, at: impl ToString) -> Self {
         match self {
-            BlockError::Damaged { path, what } if path.is_empty() => BlockError::Damaged { path: at.to_string(), what },
-            BlockError::Write { path, what } if path.is_empty() => BlockError::Write { path: at.to_string(), what },
-            BlockError::Version { path, found, supported } if path.is_empty() => {
-                BlockError::Version { path: at.to_string(), found, supported }
-            }
+            BlockError::Damaged { path, what } if path.is_empty() => BlockError::Damaged {
+                path: at.to_string(),
+                what,
+            },
+            BlockError::Write { path, what } if path.is_empty() => BlockError::Write {
+                path: at.to_string(),
+                what,
+            },
+            BlockError::Version {
+                path,
+                found,
+                supported,
+            } if path.is_empty() => BlockError::Version {
+                path: at.to_string(),
+                found,
+                supported,
+            },
             other => other,
         }
     }

@@ -100,13 +100,26 @@ pub struct RowGroupInspection {
 /// Describes a block from its footer; reads no rows.
 pub async fn inspect(store: &Arc<dyn ObjectStore>, path: &str) -> Result<Inspection, BlockError> {
     let location = parse_path(path)?;
-    let size = store.head(&location).await.map_err(|e| BlockError::store(&location, e))?.size;
+    let size = store
+        .head(&location)
+        .await
+        .map_err(|e| BlockError::store(&location, e))?
+        .size;
     let footer = Footer::load(Arc::clone(store), &location, size).await?;
     let block = &footer.block;
     let items: u64 = block.tenants.iter().map(|t| t.items).sum();
-    let mut index_bytes =
-        BTreeMap::from_iter(footer.directory.grams.iter().map(|grams| ("grams".to_owned(), grams.size())));
-    index_bytes.extend(block.trace_filter.map(|filter| ("trace_ids".into(), u64::from(filter.lines) * CHECKED_LINE)));
+    let mut index_bytes = BTreeMap::from_iter(
+        footer
+            .directory
+            .grams
+            .iter()
+            .map(|grams| ("grams".to_owned(), grams.size())),
+    );
+    index_bytes.extend(
+        block
+            .trace_filter
+            .map(|filter| ("trace_ids".into(), u64::from(filter.lines) * CHECKED_LINE)),
+    );
     for filter in footer.directory.row_groups.iter().flat_map(|r| &r.filters) {
         let kind = match filter.kind() {
             FilterKind::Tokens => "tokens",
@@ -116,8 +129,11 @@ pub async fn inspect(store: &Arc<dyn ObjectStore>, path: &str) -> Result<Inspect
         *index_bytes.entry(kind.to_owned()).or_insert(0) += filter.size();
     }
     let columns = columns(&footer, items);
-    let stored: u64 =
-        columns.iter().map(|c| c.compressed_bytes as u64).sum::<u64>() + index_bytes.values().sum::<u64>();
+    let stored: u64 = columns
+        .iter()
+        .map(|c| c.compressed_bytes as u64)
+        .sum::<u64>()
+        + index_bytes.values().sum::<u64>();
     let granule_rows = u64::from(footer.directory.granule_rows.max(1));
     Ok(Inspection {
         path: path.to_owned(),
@@ -174,13 +190,23 @@ fn columns(footer: &Footer, items: u64) -> Vec<ColumnInspection> {
             uncompressed_bytes: 0,
             bytes_per_item: 0.0,
         };
-        for chunk in footer.metadata().row_groups().iter().map(|r| r.column(leaf)) {
+        for chunk in footer
+            .metadata()
+            .row_groups()
+            .iter()
+            .map(|r| r.column(leaf))
+        {
             column.compressed_bytes += chunk.compressed_size();
             column.uncompressed_bytes += chunk.uncompressed_size();
-            column.encodings.extend(chunk.encodings().map(|e| e.to_string()));
+            column
+                .encodings
+                .extend(chunk.encodings().map(|e| e.to_string()));
         }
         let offsets = footer.metadata().offset_index().into_iter().flatten();
-        column.pages = offsets.filter_map(|columns| columns.get(leaf)).map(|pages| pages.page_locations().len()).sum();
+        column.pages = offsets
+            .filter_map(|columns| columns.get(leaf))
+            .map(|pages| pages.page_locations().len())
+            .sum();
         column.encodings.sort();
         column.encodings.dedup();
         column.bytes_per_item = column.compressed_bytes as f64 / items.max(1) as f64;

@@ -1,5 +1,5 @@
-//! Builders for columns with an unknown number of distinct values. They start with a dictionary and drop it if too few
-//! values repeat.
+//! Builders for columns with an unknown number of distinct values. They start with a dictionary and
+//! drop it if too few values repeat.
 
 use std::sync::Arc;
 
@@ -31,8 +31,11 @@ impl Interner {
     pub fn intern(&mut self, text: &[u8]) -> u32 {
         let hash = self.hasher.hash_one(text);
         let (texts, hasher) = (&self.texts, &self.hasher);
-        let found =
-            self.table.entry(hash, |i| texts.get(*i as usize) == text, |i| hasher.hash_one(texts.get(*i as usize)));
+        let found = self.table.entry(
+            hash,
+            |i| texts.get(*i as usize) == text,
+            |i| hasher.hash_one(texts.get(*i as usize)),
+        );
         match found {
             hashbrown::hash_table::Entry::Occupied(entry) => *entry.get(),
             hashbrown::hash_table::Entry::Vacant(entry) => {
@@ -63,18 +66,37 @@ impl TextBuilder {
     /// Creates a builder with capacity for about `rows` rows.
     pub fn new(rows: usize) -> Self {
         let keys = Vec::with_capacity(rows);
-        TextBuilder { interner: Interner::default(), keys, present: 0, last: NULL, plain: None, rows }
+        TextBuilder {
+            interner: Interner::default(),
+            keys,
+            present: 0,
+            last: NULL,
+            plain: None,
+            rows,
+        }
     }
 
     /// Creates a builder for a column whose values rarely repeat.
     pub fn plain(rows: usize) -> Self {
-        let texts = Texts { bytes: Vec::new(), ends: Vec::with_capacity(rows) };
+        let texts = Texts {
+            bytes: Vec::new(),
+            ends: Vec::with_capacity(rows),
+        };
         let plain = Some((texts, BooleanBufferBuilder::new(rows)));
-        TextBuilder { interner: Interner::default(), keys: Vec::new(), present: 0, last: NULL, plain, rows }
+        TextBuilder {
+            interner: Interner::default(),
+            keys: Vec::new(),
+            present: 0,
+            last: NULL,
+            plain,
+            rows,
+        }
     }
 
     pub fn len(&self) -> usize {
-        self.plain.as_ref().map_or(self.keys.len(), |(texts, _)| texts.len())
+        self.plain
+            .as_ref()
+            .map_or(self.keys.len(), |(texts, _)| texts.len())
     }
 
     #[inline]
@@ -90,7 +112,9 @@ impl TextBuilder {
         }
         self.keys.push(self.last);
         let distinct = self.interner.len();
-        if (self.present == TRIAL && distinct * 2 > TRIAL) || self.interner.texts.bytes.len() > MAX_DICTIONARY_BYTES {
+        if (self.present == TRIAL && distinct * 2 > TRIAL)
+            || self.interner.texts.bytes.len() > MAX_DICTIONARY_BYTES
+        {
             self.give_up();
         }
     }
@@ -115,10 +139,17 @@ impl TextBuilder {
     }
 
     fn give_up(&mut self) {
-        let mut texts = Texts { bytes: Vec::new(), ends: Vec::with_capacity(self.rows.max(self.keys.len())) };
+        let mut texts = Texts {
+            bytes: Vec::new(),
+            ends: Vec::with_capacity(self.rows.max(self.keys.len())),
+        };
         let mut valid = BooleanBufferBuilder::new(self.rows.max(self.keys.len()));
         for key in std::mem::take(&mut self.keys) {
-            texts.push(if key == NULL { b"" } else { self.interner.texts.get(key as usize) });
+            texts.push(if key == NULL {
+                b""
+            } else {
+                self.interner.texts.get(key as usize)
+            });
             valid.append(key != NULL);
         }
         self.interner = Interner::default();
@@ -130,7 +161,10 @@ impl TextBuilder {
             self.give_up();
         }
         match self.plain {
-            Some((texts, valid)) => Ok(PhysicalColumn::Plain(Arc::new(string_array(texts, finish_nulls(valid))?))),
+            Some((texts, valid)) => Ok(PhysicalColumn::Plain(Arc::new(string_array(
+                texts,
+                finish_nulls(valid),
+            )?))),
             None => Ok(PhysicalColumn::Dict {
                 keys: compact(self.keys),
                 values: DictValues::Text(valid_utf8(self.interner.texts)),
@@ -146,7 +180,11 @@ fn valid_utf8(texts: Texts) -> Texts {
     }
     let mut clean = Texts::default();
     for text in texts.iter() {
-        clean.push(if std::str::from_utf8(text).is_ok() { text } else { b"" });
+        clean.push(if std::str::from_utf8(text).is_ok() {
+            text
+        } else {
+            b""
+        });
     }
     clean
 }
@@ -154,7 +192,10 @@ fn valid_utf8(texts: Texts) -> Texts {
 /// Stores a single key if all keys are equal.
 pub(crate) fn compact(keys: Vec<u32>) -> Keys {
     match keys.first() {
-        Some(first) if keys.iter().all(|key| key == first) => Keys::Constant { key: *first, rows: keys.len() },
+        Some(first) if keys.iter().all(|key| key == first) => Keys::Constant {
+            key: *first,
+            rows: keys.len(),
+        },
         _ => Keys::Each(keys),
     }
 }
@@ -168,7 +209,11 @@ pub(crate) struct WordBuilder {
 
 impl WordBuilder {
     pub fn new(rows: usize, double: bool) -> Self {
-        WordBuilder { values: Vec::with_capacity(rows), valid: BooleanBufferBuilder::new(rows), double }
+        WordBuilder {
+            values: Vec::with_capacity(rows),
+            valid: BooleanBufferBuilder::new(rows),
+            double,
+        }
     }
 
     pub fn len(&self) -> usize {
@@ -196,12 +241,21 @@ impl WordBuilder {
             } else {
                 DictValues::Int64(words.into_iter().map(|w| w as i64).collect())
             };
-            return PhysicalColumn::Dict { keys: compact(keys), values };
+            return PhysicalColumn::Dict {
+                keys: compact(keys),
+                values,
+            };
         }
-        let nulls = finish_nulls(std::mem::replace(&mut self.valid, BooleanBufferBuilder::new(0)));
+        let nulls = finish_nulls(std::mem::replace(
+            &mut self.valid,
+            BooleanBufferBuilder::new(0),
+        ));
         if self.double {
             let values: Vec<f64> = self.values.into_iter().map(f64::from_bits).collect();
-            PhysicalColumn::Plain(Arc::new(Float64Array::new(ScalarBuffer::from(values), nulls)))
+            PhysicalColumn::Plain(Arc::new(Float64Array::new(
+                ScalarBuffer::from(values),
+                nulls,
+            )))
         } else {
             let values: Vec<i64> = self.values.into_iter().map(|w| w as i64).collect();
             PhysicalColumn::Plain(Arc::new(Int64Array::new(ScalarBuffer::from(values), nulls)))
@@ -211,10 +265,14 @@ impl WordBuilder {
     /// Finishes the column and interprets its values as booleans.
     pub fn finish_bool(self) -> PhysicalColumn {
         let values = BooleanBuffer::from_iter(self.values.iter().map(|word| *word != 0));
-        PhysicalColumn::Plain(Arc::new(BooleanArray::new(values, finish_nulls(self.valid))))
+        PhysicalColumn::Plain(Arc::new(BooleanArray::new(
+            values,
+            finish_nulls(self.valid),
+        )))
     }
 
-    /// Returns each row's dictionary key and the distinct values, or `None` if there are too many values.
+    /// Returns each row's dictionary key and the distinct values, or `None` if there are too many
+    /// values.
     fn dictionary(&self) -> Option<(Vec<u32>, Vec<u64>)> {
         let limit = if self.double { 4096 } else { 256 };
         let mut table: HashTable<u32> = HashTable::new();
@@ -228,7 +286,11 @@ impl WordBuilder {
             }
             if last_key == NULL || word != last {
                 let hash = |w: u64| w.wrapping_mul(0x9E37_79B9_7F4A_7C15).rotate_left(23);
-                let entry = table.entry(hash(word), |k| words[*k as usize] == word, |k| hash(words[*k as usize]));
+                let entry = table.entry(
+                    hash(word),
+                    |k| words[*k as usize] == word,
+                    |k| hash(words[*k as usize]),
+                );
                 last = word;
                 last_key = match entry {
                     hashbrown::hash_table::Entry::Occupied(entry) => *entry.get(),

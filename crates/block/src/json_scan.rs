@@ -2,7 +2,8 @@
 
 use std::borrow::Cow;
 
-/// Iterates over the keys and raw values of a JSON object that this crate wrote. Stops at unexpected input.
+/// Iterates over the keys and raw values of a JSON object that this crate wrote. Stops at
+/// unexpected input.
 pub(crate) struct Entries<'a> {
     text: &'a str,
     at: usize,
@@ -30,7 +31,10 @@ impl<'a> Iterator for Entries<'a> {
         let value_start = key_end + 1;
         let value_end = value_end(bytes, value_start)?;
         self.at = value_end;
-        Some((self.text.get(key_start..key_end)?, self.text.get(value_start..value_end)?))
+        Some((
+            self.text.get(key_start..key_end)?,
+            self.text.get(value_start..value_end)?,
+        ))
     }
 }
 
@@ -70,7 +74,10 @@ fn value_end(bytes: &[u8], start: usize) -> Option<usize> {
 
 /// Removes the quotes and escapes from a JSON string.
 pub(crate) fn unquote(quoted: &str) -> Cow<'_, str> {
-    let inner = quoted.strip_prefix('"').and_then(|t| t.strip_suffix('"')).unwrap_or(quoted);
+    let inner = quoted
+        .strip_prefix('"')
+        .and_then(|t| t.strip_suffix('"'))
+        .unwrap_or(quoted);
     if !inner.contains('\\') {
         return Cow::Borrowed(inner);
     }
@@ -84,13 +91,30 @@ mod tests {
     #[test]
     fn walks_the_top_level() {
         let text = r#"{"a":1,"b\"c":"x,\"}","d":{"e":[1,{"f":"}"}]},"g":null,"":""}"#;
-        let found: Vec<_> = entries(text).map(|(k, v)| (unquote(k).into_owned(), v)).collect();
-        let expected =
-            [("a", "1"), ("b\"c", r#""x,\"}""#), ("d", r#"{"e":[1,{"f":"}"}]}"#), ("g", "null"), ("", r#""""#)];
+        let found: Vec<_> = entries(text)
+            .map(|(k, v)| (unquote(k).into_owned(), v))
+            .collect();
+        let expected = [
+            ("a", "1"),
+            ("b\"c", r#""x,\"}""#),
+            ("d", r#"{"e":[1,{"f":"}"}]}"#),
+            ("g", "null"),
+            ("", r#""""#),
+        ];
         assert_eq!(found, expected.map(|(k, v)| (k.to_owned(), v)));
-        for broken in
-            ["", "{", "{}", "x", r#"{"a"#, r#"{"a""#, r#"{"a":"#, r#"{"a":"b"#, r#"{"a":}"#, r#"{"a":[1"#, "{\"\\"]
-        {
+        for broken in [
+            "",
+            "{",
+            "{}",
+            "x",
+            r#"{"a"#,
+            r#"{"a""#,
+            r#"{"a":"#,
+            r#"{"a":"b"#,
+            r#"{"a":}"#,
+            r#"{"a":[1"#,
+            "{\"\\",
+        ] {
             assert_eq!(entries(broken).count(), 0, "{broken}");
         }
     }

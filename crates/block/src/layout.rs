@@ -1,9 +1,10 @@
 //! The physical columns of one block: the fixed ones of its signal, and the
 //! attributes that got a column of their own.
 //!
-//! An attribute gets its own column (is "promoted") if enough rows have it and all its values have one scalar type. The
-//! other attributes are stored as JSON text in `resource_rest` and `attributes_rest`. So a reader needs no list of
-//! promoted attributes: a column named `attributes.KEY` holds all values of that key, and the JSON never has the key.
+//! An attribute gets its own column (is "promoted") if enough rows have it and all its values have
+//! one scalar type. The other attributes are stored as JSON text in `resource_rest` and
+//! `attributes_rest`. So a reader needs no list of promoted attributes: a column named
+//! `attributes.KEY` holds all values of that key, and the JSON never has the key.
 
 use std::sync::Arc;
 
@@ -75,7 +76,8 @@ impl Order {
         }
     }
 
-    /// Returns the row order of compacted blocks. Unlike a flush, a compaction sees all spans of a trace.
+    /// Returns the row order of compacted blocks. Unlike a flush, a compaction sees all spans of a
+    /// trace.
     pub fn of_compaction(signal: Signal) -> Self {
         match signal {
             Signal::Logs => Order::Service,
@@ -101,7 +103,8 @@ pub(crate) struct Layout {
     pub schema: SchemaRef,
     /// The attributes that have their own column, sorted by owner (resource or record) and key.
     pub promoted: Vec<Promoted>,
-    /// The indexes of a stored block's packed sample columns, and of the lists that are unpacked from them.
+    /// The indexes of a stored block's packed sample columns, and of the lists that are unpacked
+    /// from them.
     pub packed: Option<Packed>,
 }
 
@@ -109,13 +112,23 @@ impl Layout {
     /// Chooses a block's columns from the statistics of its rows.
     pub fn choose(signal: Signal, rows: &Describer) -> Layout {
         let mut candidates: Vec<(Owner, &str, &KeyStats)> = Vec::new();
-        for (owner, keys) in [(Owner::Resource, &rows.resource), (Owner::Record, &rows.record)] {
+        for (owner, keys) in [
+            (Owner::Resource, &rows.resource),
+            (Owner::Record, &rows.record),
+        ] {
             candidates.extend(keys.iter().map(|(key, stats)| (owner, key.as_str(), stats)));
         }
         candidates.retain(|(_, key, stats)| {
-            stats.rows * RAREST >= rows.items() && single_type(stats).is_some() && is_column_name(key)
+            stats.rows * RAREST >= rows.items()
+                && single_type(stats).is_some()
+                && is_column_name(key)
         });
-        candidates.sort_by(|a, b| b.2.bytes.cmp(&a.2.bytes).then(a.0.cmp(&b.0)).then(a.1.cmp(b.1)));
+        candidates.sort_by(|a, b| {
+            b.2.bytes
+                .cmp(&a.2.bytes)
+                .then(a.0.cmp(&b.0))
+                .then(a.1.cmp(b.1))
+        });
         let mut seen = HashSet::new();
         // Spark and DuckDB ignore case in column names, so no two columns may differ only in case.
         candidates.retain(|(owner, key, _)| seen.insert((*owner, key.to_lowercase())));
@@ -124,17 +137,25 @@ impl Layout {
             signal,
             candidates
                 .into_iter()
-                .filter_map(|(owner, key, stats)| Some((owner, Arc::from(key), single_type(stats)?)))
+                .filter_map(|(owner, key, stats)| {
+                    Some((owner, Arc::from(key), single_type(stats)?))
+                })
                 .collect(),
         )
     }
 
-    /// Returns the layout for querying rows in memory. Only the requested attributes get their own columns.
+    /// Returns the layout for querying rows in memory. Only the requested attributes get their own
+    /// columns.
     pub fn for_columns(signal: Signal, rows: &Describer, columns: &[Column]) -> Layout {
         let mut keys = Vec::new();
         for column in columns {
-            let Column::Attribute { key, .. } = column else { continue };
-            for (owner, stats) in [(Owner::Resource, &rows.resource), (Owner::Record, &rows.record)] {
+            let Column::Attribute { key, .. } = column else {
+                continue;
+            };
+            for (owner, stats) in [
+                (Owner::Resource, &rows.resource),
+                (Owner::Record, &rows.record),
+            ] {
                 if let Some(value_type) = stats.get(&**key).and_then(single_type) {
                     keys.push((owner, Arc::clone(key), value_type));
                 }
@@ -148,7 +169,9 @@ impl Layout {
         keys.dedup();
         let attributes = |owner: Owner| {
             let promoted = keys.iter().filter(move |k| k.0 == owner);
-            promoted.map(move |(_, key, t)| Field::new(format!("{}{key}", owner.prefix()), t.data_type(), true))
+            promoted.map(move |(_, key, t)| {
+                Field::new(format!("{}{key}", owner.prefix()), t.data_type(), true)
+            })
         };
         let mut fields = vec![text("tenant")];
         match signal {
@@ -173,7 +196,9 @@ impl Layout {
         let mut promoted: Vec<Promoted> = Vec::new();
         for (index, field) in schema.fields().iter().enumerate() {
             for owner in [Owner::Resource, Owner::Record] {
-                let Some(key) = field.name().strip_prefix(owner.prefix()) else { continue };
+                let Some(key) = field.name().strip_prefix(owner.prefix()) else {
+                    continue;
+                };
                 let value_type = match field.data_type() {
                     DataType::Utf8 => ValueType::String,
                     DataType::Int64 => ValueType::Int64,
@@ -181,16 +206,29 @@ impl Layout {
                     DataType::Boolean => ValueType::Boolean,
                     _ => continue,
                 };
-                promoted.push(Promoted { owner, key: key.into(), value_type, index });
+                promoted.push(Promoted {
+                    owner,
+                    key: key.into(),
+                    value_type,
+                    index,
+                });
             }
         }
         promoted.sort_by(|a, b| (a.owner, &a.key).cmp(&(b.owner, &b.key)));
-        Layout { signal, schema, promoted, packed }
+        Layout {
+            signal,
+            schema,
+            promoted,
+            packed,
+        }
     }
 
     /// Returns the attribute's own column.
     pub fn find(&self, owner: Owner, key: &str) -> Option<&Promoted> {
-        let at = self.promoted.binary_search_by(|p| (p.owner, &*p.key).cmp(&(owner, key))).ok()?;
+        let at = self
+            .promoted
+            .binary_search_by(|p| (p.owner, &*p.key).cmp(&(owner, key)))
+            .ok()?;
         self.promoted.get(at)
     }
 
@@ -212,7 +250,10 @@ fn single_type(stats: &KeyStats) -> Option<ValueType> {
         (Kind::Double, ValueType::Float64),
         (Kind::Bool, ValueType::Boolean),
     ];
-    TYPES.iter().find(|(kind, _)| stats.kinds == kind.bit() && !stats.nan).map(|(_, t)| *t)
+    TYPES
+        .iter()
+        .find(|(kind, _)| stats.kinds == kind.bit() && !stats.nan)
+        .map(|(_, t)| *t)
 }
 
 /// Returns whether other Parquet readers accept this key as a column name.

@@ -1,7 +1,8 @@
-//! Blocks are Parquet objects that hold the rows from a range of a partition's log. This crate presents blocks and
-//! unflushed rows through the same logical columns.
+//! Blocks are Parquet objects that hold the rows from a range of a partition's log. This crate
+//! presents blocks and unflushed rows through the same logical columns.
 //!
-//! Write: [`write_l0`]. Read: [`BlockReader`]. Tails: [`matching_rows`], [`SeriesIndex`]. Merge: [`Merge`].
+//! Write: [`write_l0`]. Read: [`BlockReader`]. Tails: [`matching_rows`], [`SeriesIndex`]. Merge:
+//! [`Merge`].
 
 mod checksums;
 mod column;
@@ -28,8 +29,8 @@ mod variant;
 mod write;
 
 pub use column::{
-    AttributeScope, BaseColumn, Column, LISTS, ValueType, base_column, base_columns, field, schema, time_column,
-    value_type,
+    AttributeScope, BaseColumn, Column, LISTS, ValueType, base_column, base_columns, field, schema,
+    time_column, value_type,
 };
 pub use describe::{Describer, describe};
 pub use error::BlockError;
@@ -38,8 +39,9 @@ pub use inspect::{ColumnInspection, Inspection, RowGroupInspection, TenantInspec
 pub use memory::{matching_rows, to_record_batch};
 pub use merge::{BlockOrigin, Chunk, Merge, MergeOptions, MergeWriter, Survey, Window, WindowRows};
 pub use read::{
-    BlockReader, CacheOptions, Comparison, FooterCache, NumberRow, Numbers, Op, Predicate, PruneStats, PrunedRows,
-    RangeCache, RowRange, Scalar, ScanPlan, ScanRequest, Verified, read_footer, to_millis, verify,
+    BlockReader, CacheOptions, Comparison, FooterCache, NumberRow, Numbers, Op, Predicate,
+    PruneStats, PrunedRows, RangeCache, RowRange, Scalar, ScanPlan, ScanRequest, Verified,
+    read_footer, to_millis, verify,
 };
 pub use removal::{Removal, Removals, RowQuery};
 pub use series_index::{SeriesIndex, SeriesRequest};

@@ -1,11 +1,13 @@
-//! In-memory columns for blocks and queries. A column is either dictionary-encoded or a plain Arrow array.
+//! In-memory columns for blocks and queries. A column is either dictionary-encoded or a plain Arrow
+//! array.
 
 use std::sync::Arc;
 
 use arrow_array::builder::BooleanBufferBuilder;
 use arrow_array::types::{Float64Type, Int32Type, Int64Type, TimestampNanosecondType};
 use arrow_array::{
-    Array, ArrayRef, ArrowPrimitiveType, FixedSizeBinaryArray, PrimitiveArray, StringArray, new_null_array,
+    Array, ArrayRef, ArrowPrimitiveType, FixedSizeBinaryArray, PrimitiveArray, StringArray,
+    new_null_array,
 };
 use arrow_buffer::{NullBuffer, OffsetBuffer, ScalarBuffer};
 use arrow_schema::DataType;
@@ -29,7 +31,10 @@ impl Keys {
     pub fn lookup(rows: impl ExactSizeIterator<Item = u32>, table: &[u32]) -> Keys {
         let count = rows.len();
         match table.first() {
-            Some(first) if table.iter().all(|key| key == first) => Keys::Constant { key: *first, rows: count },
+            Some(first) if table.iter().all(|key| key == first) => Keys::Constant {
+                key: *first,
+                rows: count,
+            },
             _ => Keys::Each(rows.map(|row| table[row as usize]).collect()),
         }
     }
@@ -113,7 +118,10 @@ impl PhysicalColumn {
     pub fn constant_text(text: &str, rows: usize) -> Self {
         let mut texts = Texts::default();
         texts.push(text.as_bytes());
-        PhysicalColumn::Dict { keys: Keys::Constant { key: 0, rows }, values: DictValues::Text(texts) }
+        PhysicalColumn::Dict {
+            keys: Keys::Constant { key: 0, rows },
+            values: DictValues::Text(texts),
+        }
     }
 
     /// Creates a column in which all rows are null.
@@ -123,10 +131,16 @@ impl PhysicalColumn {
             DataType::Int32 => DictValues::Int32(Vec::new()),
             DataType::Int64 | DataType::Timestamp(..) => DictValues::Int64(Vec::new()),
             DataType::Float64 => DictValues::Double(Vec::new()),
-            DataType::FixedSizeBinary(width) => DictValues::Fixed { width: *width as usize, bytes: Vec::new() },
+            DataType::FixedSizeBinary(width) => DictValues::Fixed {
+                width: *width as usize,
+                bytes: Vec::new(),
+            },
             other => return PhysicalColumn::Plain(new_null_array(other, rows)),
         };
-        PhysicalColumn::Dict { keys: Keys::Constant { key: NULL, rows }, values }
+        PhysicalColumn::Dict {
+            keys: Keys::Constant { key: NULL, rows },
+            values,
+        }
     }
 
     pub fn rows(&self) -> usize {
@@ -144,9 +158,10 @@ impl PhysicalColumn {
                 DictValues::Text(texts) => Arc::new(gather_text(&keys, &texts)?),
                 DictValues::Int32(values) => Arc::new(gather::<Int32Type>(&keys, &values)),
                 DictValues::Int64(values) => match data_type {
-                    DataType::Timestamp(..) => {
-                        Arc::new(gather::<TimestampNanosecondType>(&keys, &values).with_data_type(data_type.clone()))
-                    }
+                    DataType::Timestamp(..) => Arc::new(
+                        gather::<TimestampNanosecondType>(&keys, &values)
+                            .with_data_type(data_type.clone()),
+                    ),
                     _ => Arc::new(gather::<Int64Type>(&keys, &values)),
                 },
                 DictValues::Double(values) => Arc::new(gather::<Float64Type>(&keys, &values)),
@@ -160,12 +175,19 @@ fn validity(keys: &Keys) -> Option<NullBuffer> {
     match keys {
         Keys::Constant { key: NULL, rows } => Some(NullBuffer::new_null(*rows)),
         Keys::Constant { .. } => None,
-        Keys::Each(keys) => keys.contains(&NULL).then(|| NullBuffer::from_iter(keys.iter().map(|key| *key != NULL))),
+        Keys::Each(keys) => keys
+            .contains(&NULL)
+            .then(|| NullBuffer::from_iter(keys.iter().map(|key| *key != NULL))),
     }
 }
 
 fn gather<T: ArrowPrimitiveType>(keys: &Keys, values: &[T::Native]) -> PrimitiveArray<T> {
-    let get = |i| values.get(keys.get(i) as usize).copied().unwrap_or_default();
+    let get = |i| {
+        values
+            .get(keys.get(i) as usize)
+            .copied()
+            .unwrap_or_default()
+    };
     let values: Vec<T::Native> = (0..keys.len()).map(get).collect();
     PrimitiveArray::new(ScalarBuffer::from(values), validity(keys))
 }
@@ -182,7 +204,11 @@ fn gather_text(keys: &Keys, texts: &Texts) -> Result<StringArray, BlockError> {
     string_array(out, validity(keys))
 }
 
-fn gather_fixed(keys: &Keys, width: usize, bytes: &[u8]) -> Result<FixedSizeBinaryArray, BlockError> {
+fn gather_fixed(
+    keys: &Keys,
+    width: usize,
+    bytes: &[u8],
+) -> Result<FixedSizeBinaryArray, BlockError> {
     let mut out = vec![0; keys.len() * width];
     for (row, slot) in out.chunks_exact_mut(width).enumerate() {
         let key = keys.get(row);
@@ -190,18 +216,28 @@ fn gather_fixed(keys: &Keys, width: usize, bytes: &[u8]) -> Result<FixedSizeBina
             slot.copy_from_slice(&bytes[key as usize * width..][..width]);
         }
     }
-    FixedSizeBinaryArray::try_new(width as i32, out.into(), validity(keys)).map_err(BlockError::write)
+    FixedSizeBinaryArray::try_new(width as i32, out.into(), validity(keys))
+        .map_err(BlockError::write)
 }
 
 /// Converts texts to an array. Invalid UTF-8 reads as empty text, as it does in a batch.
-pub(crate) fn string_array(texts: Texts, nulls: Option<NullBuffer>) -> Result<StringArray, BlockError> {
+pub(crate) fn string_array(
+    texts: Texts,
+    nulls: Option<NullBuffer>,
+) -> Result<StringArray, BlockError> {
     if texts.bytes.len() > i32::MAX as usize {
-        return Err(BlockError::write("a row group has more than 2 GiB of text in one column: flush smaller batches"));
+        return Err(BlockError::write(
+            "a row group has more than 2 GiB of text in one column: flush smaller batches",
+        ));
     }
     if std::str::from_utf8(&texts.bytes).is_err() || !on_boundaries(&texts) {
         let mut clean = Texts::default();
         for text in texts.iter() {
-            clean.push(if std::str::from_utf8(text).is_ok() { text } else { b"" });
+            clean.push(if std::str::from_utf8(text).is_ok() {
+                text
+            } else {
+                b""
+            });
         }
         return new_string_array(clean, nulls);
     }
@@ -209,15 +245,24 @@ pub(crate) fn string_array(texts: Texts, nulls: Option<NullBuffer>) -> Result<St
 }
 
 fn on_boundaries(texts: &Texts) -> bool {
-    texts.ends.iter().all(|end| texts.bytes.get(*end as usize).is_none_or(|b| (*b as i8) >= -0x40))
+    texts.ends.iter().all(|end| {
+        texts
+            .bytes
+            .get(*end as usize)
+            .is_none_or(|b| (*b as i8) >= -0x40)
+    })
 }
 
 fn new_string_array(texts: Texts, nulls: Option<NullBuffer>) -> Result<StringArray, BlockError> {
     let mut offsets = Vec::with_capacity(texts.ends.len() + 1);
     offsets.push(0);
     offsets.extend(texts.ends.iter().map(|end| *end as i32));
-    StringArray::try_new(OffsetBuffer::new(ScalarBuffer::from(offsets)), texts.bytes.into(), nulls)
-        .map_err(BlockError::write)
+    StringArray::try_new(
+        OffsetBuffer::new(ScalarBuffer::from(offsets)),
+        texts.bytes.into(),
+        nulls,
+    )
+    .map_err(BlockError::write)
 }
 
 /// Finishes a validity bitmap. Returns `None` if no row is null.

@@ -1,4 +1,5 @@
-//! An index from series to their points in memory, so that a query for a few series does not scan the others.
+//! An index from series to their points in memory, so that a query for a few series does not scan
+//! the others.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -82,7 +83,8 @@ struct Indexed {
 pub struct SeriesRequest<'a> {
     /// The range of log positions: start exclusive, end inclusive.
     pub positions: (u64, u64),
-    /// Inclusive range in Unix nanoseconds. Samples outside it are left out, as are series with no samples in it.
+    /// Inclusive range in Unix nanoseconds. Samples outside it are left out, as are series with no
+    /// samples in it.
     pub time: (i64, i64),
     /// The columns to return. Each must be a sample list or have one value per series.
     pub columns: &'a [Column],
@@ -128,11 +130,16 @@ impl SeriesIndex {
         self.through
     }
 
-    /// Adds a full or thin batch, which must be the newest. An unreadable batch leaves the index unchanged.
+    /// Adds a full or thin batch, which must be the newest. An unreadable batch leaves the index
+    /// unchanged.
     pub fn push(&mut self, position: u64, piece: impl Into<Piece>) -> Result<(), BlockError> {
         let piece = piece.into();
         self.passed(position);
-        let batches: Vec<&MetricBatch> = piece.batches().iter().map(|b| metrics(b)).collect::<Result<_, _>>()?;
+        let batches: Vec<&MetricBatch> = piece
+            .batches()
+            .iter()
+            .map(|b| metrics(b))
+            .collect::<Result<_, _>>()?;
         // The batch and row that hold each row's labels.
         let told: Vec<(usize, usize)> = match &piece {
             Piece::Whole(_) => (0..piece.rows()).map(|row| (0, row)).collect(),
@@ -154,18 +161,32 @@ impl SeriesIndex {
         let number = self.first + self.pieces.len() as u32;
         for (at, (batch, row)) in (0..).zip(&told) {
             let id = &batches[*batch].series[*row];
-            if let Some(series) = self.by_id.get(id).and_then(|series| self.series.get_mut(*series as usize)) {
+            if let Some(series) = self
+                .by_id
+                .get(id)
+                .and_then(|series| self.series.get_mut(*series as usize))
+            {
                 series.points.push((number, at));
                 series.starts |= match &piece {
                     Piece::Whole(_) => batches[0].start_time[*row] != 0,
                     Piece::Thin(thin) => thin.start_time(at as usize) != 0,
                 };
-                series.kind = series.kind.filter(|kind| *kind as u8 == batches[*batch].point_kind[*row]);
+                series.kind = series
+                    .kind
+                    .filter(|kind| *kind as u8 == batches[*batch].point_kind[*row]);
             }
         }
         self.points += told.len();
-        let time = piece.times().fold((i64::MAX, i64::MIN), |(first, last), time| (first.min(time), last.max(time)));
-        self.pieces.push_back(Kept { position, piece, time });
+        let time = piece
+            .times()
+            .fold((i64::MAX, i64::MIN), |(first, last), time| {
+                (first.min(time), last.max(time))
+            });
+        self.pieces.push_back(Kept {
+            position,
+            piece,
+            time,
+        });
         Ok(())
     }
 
@@ -180,13 +201,25 @@ impl SeriesIndex {
         Ok(())
     }
 
-    fn add(&mut self, metrics: &MetricBatch, row: usize, told: (usize, usize)) -> Result<(), BlockError> {
-        let metric = metrics.metric.get(row).and_then(|metric| metrics.metrics.get(*metric as usize));
-        let metric =
-            metric.ok_or_else(|| BlockError::Request("a batch has a point of a metric that it lacks".into()))?;
+    fn add(
+        &mut self,
+        metrics: &MetricBatch,
+        row: usize,
+        told: (usize, usize),
+    ) -> Result<(), BlockError> {
+        let metric = metrics
+            .metric
+            .get(row)
+            .and_then(|metric| metrics.metrics.get(*metric as usize));
+        let metric = metric.ok_or_else(|| {
+            BlockError::Request("a batch has a point of a metric that it lacks".into())
+        })?;
         let number = self.series.len() as u32;
         self.by_id.insert(metrics.series[row], number);
-        self.by_name.entry_ref(metric.name.as_str()).or_default().push(number);
+        self.by_name
+            .entry_ref(metric.name.as_str())
+            .or_default()
+            .push(number);
         self.series.push(Indexed {
             told,
             points: Vec::new(),
@@ -209,7 +242,9 @@ impl SeriesIndex {
         let mut ended = 0;
         self.points = 0;
         for series in &mut self.series {
-            let gone = series.points.partition_point(|(piece, _)| *piece < self.first);
+            let gone = series
+                .points
+                .partition_point(|(piece, _)| *piece < self.first);
             series.points.drain(..gone);
             self.points += series.points.len();
             ended += usize::from(series.points.is_empty());
@@ -218,7 +253,9 @@ impl SeriesIndex {
         if ended * 2 > self.series.len() {
             let left = std::mem::replace(self, SeriesIndex::new(self.after));
             self.passed(left.through);
-            left.pieces.into_iter().try_for_each(|kept| self.push(kept.position, kept.piece))?;
+            left.pieces
+                .into_iter()
+                .try_for_each(|kept| self.push(kept.position, kept.piece))?;
         }
         Ok(())
     }
@@ -231,7 +268,10 @@ impl SeriesIndex {
     /// Returns one row for each requested series.
     pub fn read(&self, request: &SeriesRequest<'_>) -> Result<Vec<RecordBatch>, BlockError> {
         let asked = Asked::new(self, request)?;
-        let lists = request.columns.iter().any(|column| matches!(column, Column::List(_)));
+        let lists = request
+            .columns
+            .iter()
+            .any(|column| matches!(column, Column::List(_)));
         let (mut part, mut shown) = (Part::default(), Vec::new());
         for series in self.wanted(request)? {
             let series = &self.series[series as usize];
@@ -248,7 +288,11 @@ impl SeriesIndex {
             }
             part.told.push(series.told);
             if part.points.len().max(part.told.len()) >= BATCH_SAMPLES {
-                shown.push(self.show(request.columns, std::mem::take(&mut part), &asked.batches)?);
+                shown.push(self.show(
+                    request.columns,
+                    std::mem::take(&mut part),
+                    &asked.batches,
+                )?);
             }
         }
         if !part.told.is_empty() {
@@ -257,57 +301,102 @@ impl SeriesIndex {
         Ok(shown)
     }
 
-    /// Selects series by id, or by metric and service. In the second case, the result is sorted by metric.
+    /// Selects series by id, or by metric and service. In the second case, the result is sorted by
+    /// metric.
     fn wanted(&self, request: &SeriesRequest<'_>) -> Result<Vec<u32>, BlockError> {
         if !request.ids.is_empty() {
-            return Ok(request.ids.iter().filter_map(|id| self.by_id.get(id).copied()).collect());
+            return Ok(request
+                .ids
+                .iter()
+                .filter_map(|id| self.by_id.get(id).copied())
+                .collect());
         }
-        let mut names: Vec<&String> = self.by_name.keys().filter(|name| (request.names)(name)).collect();
+        let mut names: Vec<&String> = self
+            .by_name
+            .keys()
+            .filter(|name| (request.names)(name))
+            .collect();
         names.sort_unstable();
-        let mut wanted: Vec<u32> = names.into_iter().flat_map(|name| &self.by_name[name]).copied().collect();
+        let mut wanted: Vec<u32> = names
+            .into_iter()
+            .flat_map(|name| &self.by_name[name])
+            .copied()
+            .collect();
         if !request.services.is_empty() {
             let place = place("service_name")?;
-            let services = self.told.iter().map(|told| told.column(place).as_string_opt::<i32>());
+            let services = self
+                .told
+                .iter()
+                .map(|told| told.column(place).as_string_opt::<i32>());
             let services: Vec<_> = services.collect();
             wanted.retain(|series| {
                 let (batch, row) = self.series[*series as usize].told;
-                services[batch].is_none_or(|names| request.services.iter().any(|service| service == names.value(row)))
+                services[batch].is_none_or(|names| {
+                    request
+                        .services
+                        .iter()
+                        .any(|service| service == names.value(row))
+                })
             });
         }
-        let places = [place("attributes")?, place("service_name")?, place("resource")?];
+        let places = [
+            place("attributes")?,
+            place("service_name")?,
+            place("resource")?,
+        ];
         for word in request.words.iter().map(memchr::memmem::Finder::new) {
             wanted.retain(|series| {
                 let (batch, row) = self.series[*series as usize].told;
-                let mut texts = places.iter().map(|place| self.told[batch].column(*place).as_string_opt::<i32>());
-                texts.any(|texts| texts.is_none_or(|texts| word.find(texts.value(row).as_bytes()).is_some()))
+                let mut texts = places
+                    .iter()
+                    .map(|place| self.told[batch].column(*place).as_string_opt::<i32>());
+                texts.any(|texts| {
+                    texts.is_none_or(|texts| word.find(texts.value(row).as_bytes()).is_some())
+                })
             });
         }
         Ok(wanted)
     }
 
-    fn show(&self, columns: &[Column], part: Part, batches: &[&MetricBatch]) -> Result<RecordBatch, BlockError> {
+    fn show(
+        &self,
+        columns: &[Column],
+        part: Part,
+        batches: &[&MetricBatch],
+    ) -> Result<RecordBatch, BlockError> {
         let Part { points, ends, told } = part;
         let series = Series::new(points, std::iter::once(0).chain(ends).collect());
-        let samples = Samples { batches: batches.to_vec(), series: series.all() };
+        let samples = Samples {
+            batches: batches.to_vec(),
+            series: series.all(),
+        };
         let build = |column: &Column| -> Result<ArrayRef, BlockError> {
             match column {
                 Column::List(name) => {
-                    let list = samples.part(name)?.into_array(field(Signal::Metrics, column).data_type())?;
-                    if *name == "start_times" { start_lists(&samples.shared_starts(), &list) } else { Ok(list) }
+                    let list = samples
+                        .part(name)?
+                        .into_array(field(Signal::Metrics, column).data_type())?;
+                    if *name == "start_times" {
+                        start_lists(&samples.shared_starts(), &list)
+                    } else {
+                        Ok(list)
+                    }
                 }
                 Column::Base(name) => {
                     let place = place(name)?;
-                    let told_in: Vec<&dyn Array> = self.told.iter().map(|told| &**told.column(place)).collect();
+                    let told_in: Vec<&dyn Array> =
+                        self.told.iter().map(|told| &**told.column(place)).collect();
                     interleave(&told_in, &told).map_err(BlockError::write)
                 }
-                Column::Attribute { key, .. } => {
-                    Err(BlockError::Request(format!("series in memory have no column for {key:?}")))
-                }
+                Column::Attribute { key, .. } => Err(BlockError::Request(format!(
+                    "series in memory have no column for {key:?}"
+                ))),
             }
         };
         let shown: Vec<ArrayRef> = columns.iter().map(build).collect::<Result<_, _>>()?;
         let options = RecordBatchOptions::new().with_row_count(Some(told.len()));
-        RecordBatch::try_new_with_options(schema(Signal::Metrics, columns), shown, &options).map_err(BlockError::write)
+        RecordBatch::try_new_with_options(schema(Signal::Metrics, columns), shown, &options)
+            .map_err(BlockError::write)
     }
 }
 
@@ -331,8 +420,8 @@ struct Asked<'a> {
     may_have: Vec<bool>,
     /// The range of batch numbers that includes all batches that overlap the request.
     numbers: Range<u32>,
-    /// The source batches of the indexed points. A thin batch is represented by an empty batch, since its points
-    /// already hold all fields.
+    /// The source batches of the indexed points. A thin batch is represented by an empty batch,
+    /// since its points already hold all fields.
     batches: Vec<&'a MetricBatch>,
 }
 
@@ -341,7 +430,9 @@ impl<'a> Asked<'a> {
         static NOTHING: LazyLock<MetricBatch> = LazyLock::new(MetricBatch::default);
         let ((after, through), time) = (request.positions, request.time);
         let has = |kept: &Kept| {
-            (after < kept.position && kept.position <= through) && kept.time.0 <= time.1 && kept.time.1 >= time.0
+            (after < kept.position && kept.position <= through)
+                && kept.time.0 <= time.1
+                && kept.time.1 >= time.0
         };
         let may_have: Vec<bool> = index.pieces.iter().map(has).collect();
         let place = |at: Option<usize>| index.first + at.unwrap_or(0) as u32;
@@ -351,17 +442,36 @@ impl<'a> Asked<'a> {
             Piece::Whole(batch) => metrics(batch),
             Piece::Thin(_) => Ok(&*NOTHING),
         });
-        let starts = request.columns.iter().any(|column| matches!(column, Column::List("start_times")));
-        Ok(Asked { index, time, starts, may_have, numbers, batches: batches.collect::<Result<_, _>>()? })
+        let starts = request
+            .columns
+            .iter()
+            .any(|column| matches!(column, Column::List("start_times")));
+        Ok(Asked {
+            index,
+            time,
+            starts,
+            may_have,
+            numbers,
+            batches: batches.collect::<Result<_, _>>()?,
+        })
     }
 
     /// Returns the requested points of a series, in arrival order.
     fn points(&self, series: &'a Indexed) -> impl Iterator<Item = Point> {
-        let first = series.points.partition_point(|(number, _)| *number < self.numbers.start);
-        let left = series.points[first..].iter().take_while(|(number, _)| *number < self.numbers.end);
+        let first = series
+            .points
+            .partition_point(|(number, _)| *number < self.numbers.start);
+        let left = series.points[first..]
+            .iter()
+            .take_while(|(number, _)| *number < self.numbers.end);
         left.filter_map(|(number, at)| {
             let piece = number - self.index.first;
-            let row = Row { batch: piece, row: *at, resource: 0, scope: 0 };
+            let row = Row {
+                batch: piece,
+                row: *at,
+                resource: 0,
+                scope: 0,
+            };
             let (piece, at) = (piece as usize, *at as usize);
             if !self.may_have[piece] {
                 return None;
@@ -372,12 +482,12 @@ impl<'a> Asked<'a> {
                     let metrics = self.batches[piece];
                     is_in_time(metrics.time[at]).then(|| Point::new(metrics, row))
                 }
-                Piece::Thin(thin) => {
-                    is_in_time(thin.time(at)).then(|| match series.kind.filter(|_| !(self.starts && series.starts)) {
+                Piece::Thin(thin) => is_in_time(thin.time(at)).then(|| {
+                    match series.kind.filter(|_| !(self.starts && series.starts)) {
                         Some(kind) => Point::of_kind(thin, at, row, kind),
                         None => Point::thin(thin, at, row),
-                    })
-                }
+                    }
+                }),
             }
         })
     }
@@ -386,7 +496,10 @@ impl<'a> Asked<'a> {
 fn metrics(batch: &Batch) -> Result<&MetricBatch, BlockError> {
     match batch {
         Batch::Metrics(metrics) => Ok(metrics),
-        other => Err(BlockError::Request(format!("a batch of {} has no series", other.signal()))),
+        other => Err(BlockError::Request(format!(
+            "a batch of {} has no series",
+            other.signal()
+        ))),
     }
 }
 

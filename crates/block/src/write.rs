@@ -14,7 +14,9 @@ use crate::describe::Describer;
 use crate::encode::FileEncoder;
 use crate::index::grams::GramBuilder;
 use crate::index::traces::TraceIndexBuilder;
-use crate::index::{DIRECTORY_KEY, Directory, IndexBuilder, Pointer, RowGroupIndex, VERSION, VERSION_KEY};
+use crate::index::{
+    DIRECTORY_KEY, Directory, IndexBuilder, Pointer, RowGroupIndex, VERSION, VERSION_KEY,
+};
 use crate::layout::{Layout, Order};
 use crate::physical::PhysicalColumn;
 use crate::rows::{Builder, Built, Input, Ordered, Rows, by_trace, in_batch_order, sorted};
@@ -65,12 +67,13 @@ pub struct EncodedBlock {
     pub bytes: Bytes,
 }
 
-/// Writes one level 0 (not yet compacted) block from the full or thin batches of a log range, given in log order.
+/// Writes one level 0 (not yet compacted) block from the full or thin batches of a log range, given
+/// in log order.
 ///
-/// Rows are sorted by tenant, service and time. Metric points are sorted by tenant, name, series and time, with one row
-/// per series. Row groups never mix tenants. The batches must cover positions `from < p <= to` of the partition's log.
-/// CPU-bound: call it where blocking is allowed. Besides the batches, it needs memory for one row group and about 100
-/// bytes per series.
+/// Rows are sorted by tenant, service and time. Metric points are sorted by tenant, name, series
+/// and time, with one row per series. Row groups never mix tenants. The batches must cover
+/// positions `from < p <= to` of the partition's log. CPU-bound: call it where blocking is allowed.
+/// Besides the batches, it needs memory for one row group and about 100 bytes per series.
 pub fn write_l0(
     signal: Signal,
     partition: &str,
@@ -90,7 +93,10 @@ pub fn write_l0(
         to,
         ..Default::default()
     };
-    let pieces: Vec<(&TenantId, Piece)> = pieces.iter().map(|(tenant, piece)| (tenant, piece.clone().into())).collect();
+    let pieces: Vec<(&TenantId, Piece)> = pieces
+        .iter()
+        .map(|(tenant, piece)| (tenant, piece.clone().into()))
+        .collect();
     write(signal, block, &pieces, options).map_err(|error| error.at(path))
 }
 
@@ -102,13 +108,19 @@ fn write(
 ) -> Result<EncodedBlock, BlockError> {
     let (input, numbers) = Input::of_pieces(signal, pieces.iter().map(|(_, piece)| piece))?;
     let mut tenants: BTreeMap<&TenantId, (Vec<u32>, Describer)> = BTreeMap::new();
-    for ((tenant, piece), number) in pieces.iter().zip(numbers).filter(|((_, piece), _)| piece.rows() > 0) {
+    for ((tenant, piece), number) in pieces
+        .iter()
+        .zip(numbers)
+        .filter(|((_, piece), _)| piece.rows() > 0)
+    {
         let (numbers, describer) = tenants.entry(tenant).or_default();
         numbers.push(number);
         describer.add_piece(piece);
     }
     let mut all = Describer::default();
-    tenants.values().for_each(|(_, describer)| all.merge(describer));
+    tenants
+        .values()
+        .for_each(|(_, describer)| all.merge(describer));
     let layout = Layout::choose(signal, &all);
     let mut writer = BlockWriter::new(layout.clone(), Order::of_flush(signal), options)?;
     let builder = Builder::new(&input, &layout, &|_| true);
@@ -129,7 +141,8 @@ pub(crate) struct BlockWriter {
     grams: GramBuilder,
     traces: TraceIndexBuilder,
     filters: Vec<RowGroupIndex>,
-    /// The filters, written after the last row group. Until then, filter offsets are relative to this buffer.
+    /// The filters, written after the last row group. Until then, filter offsets are relative to
+    /// this buffer.
     filter_bytes: Vec<u8>,
     layout: Layout,
     order: Order,
@@ -161,8 +174,8 @@ impl BlockWriter {
         self.file.position() as usize + self.filter_bytes.len() + self.grams.bytes()
     }
 
-    /// Writes all rows of these batches as row groups of one tenant. Returns the number of Parquet rows. The builder
-    /// must use the writer's layout.
+    /// Writes all rows of these batches as row groups of one tenant. Returns the number of Parquet
+    /// rows. The builder must use the writer's layout.
     pub fn tenant(
         &mut self,
         tenant: &TenantId,
@@ -174,7 +187,9 @@ impl BlockWriter {
         let rows = match self.order {
             Order::Series => {
                 let ordered = Ordered::new(input, in_batch_order(input, batches))?;
-                for series in ordered.parts(self.options.row_group_samples, self.options.row_group_rows) {
+                for series in
+                    ordered.parts(self.options.row_group_samples, self.options.row_group_rows)
+                {
                     let series = series.in_rows();
                     let built = builder.build(Rows::Series(series.all()), tenant.as_str())?;
                     drop(series);
@@ -197,30 +212,47 @@ impl BlockWriter {
             .columns
             .into_iter()
             .zip(fields)
-            .map(|(column, field)| column.unwrap_or_else(|| PhysicalColumn::nulls(field.data_type(), built.rows)))
+            .map(|(column, field)| {
+                column.unwrap_or_else(|| PhysicalColumn::nulls(field.data_type(), built.rows))
+            })
             .collect();
         let before = self.bytes();
         let bodies = self.layout.index("body").and_then(|at| match &columns[at] {
             PhysicalColumn::Plain(bodies) => bodies.as_string_opt().cloned(),
             PhysicalColumn::Dict { .. } => None,
         });
-        let (mut index, bytes) = self.index.row_group(&self.layout, &columns, self.filter_bytes.len() as u64);
-        if let Some(at) = self.layout.index("trace_id").filter(|_| self.order == Order::Trace) {
-            let ids = columns[at].clone().into_array(self.layout.schema.field(at).data_type())?;
-            index.trace_bounds =
-                self.traces.row_group(ids.as_fixed_size_binary(), self.options.page_rows(Signal::Traces));
+        let (mut index, bytes) =
+            self.index
+                .row_group(&self.layout, &columns, self.filter_bytes.len() as u64);
+        if let Some(at) = self
+            .layout
+            .index("trace_id")
+            .filter(|_| self.order == Order::Trace)
+        {
+            let ids = columns[at]
+                .clone()
+                .into_array(self.layout.schema.field(at).data_type())?;
+            index.trace_bounds = self.traces.row_group(
+                ids.as_fixed_size_binary(),
+                self.options.page_rows(Signal::Traces),
+            );
         }
         self.filters.push(index);
         self.filter_bytes.extend_from_slice(&bytes);
         self.file.row_group(columns).map_err(BlockError::write)?;
         if let Some(bodies) = bodies {
             // The gram index may take a tenth of the block.
-            self.grams.row_group(&bodies, self.options.page_rows(Signal::Logs), (self.bytes() - before) / 9);
+            self.grams.row_group(
+                &bodies,
+                self.options.page_rows(Signal::Logs),
+                (self.bytes() - before) / 9,
+            );
         }
         Ok(built.rows as u64)
     }
 
-    /// Finishes the block, and stores `block` in its footer. The returned catalog entry omits the block's origin.
+    /// Finishes the block, and stores `block` in its footer. The returned catalog entry omits the
+    /// block's origin.
     pub fn finish(mut self, mut block: v1::Block) -> Result<EncodedBlock, BlockError> {
         if let Some((filter, bytes)) = self.traces.finish(self.file.position()) {
             block.trace_filter = Some(filter);
@@ -232,8 +264,13 @@ impl BlockWriter {
             .try_for_each(|part| self.file.embed(part))
             .map_err(BlockError::write)?;
         let start = self.file.position();
-        self.filters.iter_mut().flat_map(|row_group| &mut row_group.filters).for_each(|filter| filter.offset += start);
-        self.file.embed(&self.filter_bytes).map_err(BlockError::write)?;
+        self.filters
+            .iter_mut()
+            .flat_map(|row_group| &mut row_group.filters)
+            .for_each(|filter| filter.offset += start);
+        self.file
+            .embed(&self.filter_bytes)
+            .map_err(BlockError::write)?;
         let directory = Directory {
             version: VERSION,
             block: Some(block.clone()),
@@ -245,11 +282,22 @@ impl BlockWriter {
         let directory = directory.encode_to_vec();
         let pointer = Pointer::to(&directory, self.file.position());
         self.file.embed(&directory).map_err(BlockError::write)?;
-        let metadata = [(VERSION_KEY.to_owned(), VERSION.to_string()), (DIRECTORY_KEY.to_owned(), pointer.to_text())];
+        let metadata = [
+            (VERSION_KEY.to_owned(), VERSION.to_string()),
+            (DIRECTORY_KEY.to_owned(), pointer.to_text()),
+        ];
         let mut file = self.file.finish(metadata).map_err(BlockError::write)?;
-        let checksums = crate::checksums::add(&mut file).ok_or_else(|| BlockError::write("the file has no footer"))?;
+        let checksums = crate::checksums::add(&mut file)
+            .ok_or_else(|| BlockError::write("the file has no footer"))?;
         block.directory = Some(pointer.location(checksums));
         let bytes = Bytes::from(file);
-        Ok(EncodedBlock { block: v1::Block { bytes: bytes.len() as u64, origin: None, ..block }, bytes })
+        Ok(EncodedBlock {
+            block: v1::Block {
+                bytes: bytes.len() as u64,
+                origin: None,
+                ..block
+            },
+            bytes,
+        })
     }
 }

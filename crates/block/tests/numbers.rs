@@ -26,7 +26,13 @@ type Samples = Vec<(i64, u64)>;
 
 async fn reader(block: &EncodedBlock) -> BlockReader {
     let store = support::store(block).await;
-    BlockReader::open(store, Arc::new(block.block.clone()), &FooterCache::new(1 << 20)).await.unwrap()
+    BlockReader::open(
+        store,
+        Arc::new(block.block.clone()),
+        &FooterCache::new(1 << 20),
+    )
+    .await
+    .unwrap()
 }
 
 async fn granules(reader: &BlockReader, tenant: &TenantId) -> Vec<RowRange> {
@@ -34,28 +40,60 @@ async fn granules(reader: &BlockReader, tenant: &TenantId) -> Vec<RowRange> {
 }
 
 /// Reads the samples of each row with Arrow's reader.
-async fn by_arrow(reader: &BlockReader, tenant: &TenantId, rows: &[RowRange], range: (i64, i64)) -> Vec<Samples> {
+async fn by_arrow(
+    reader: &BlockReader,
+    tenant: &TenantId,
+    rows: &[RowRange],
+    range: (i64, i64),
+) -> Vec<Samples> {
     let columns = ["times", "values", "ints", "flags"].map(Column::List);
     let plan = reader.plan_rows(tenant, &columns, rows).unwrap();
     let batches: Vec<RecordBatch> = reader.scan(plan).try_collect().await.unwrap();
     let of = |batch: &RecordBatch, row: usize| -> Samples {
-        let list = |column: usize| Some(batch.column(column).as_list::<i32>()).filter(|list| list.is_valid(row));
+        let list = |column: usize| {
+            Some(batch.column(column).as_list::<i32>()).filter(|list| list.is_valid(row))
+        };
         let items = |column: usize| list(column).map(|list| list.value(row));
         let [times, values, ints, flags] = [0, 1, 2, 3].map(items);
         let times = times.unwrap();
         let times = times.as_primitive::<TimestampNanosecondType>();
         let sample = |at: usize| {
-            let value = values.as_ref().map(|v| v.as_primitive::<Float64Type>()).filter(|v| v.is_valid(at));
-            let int = ints.as_ref().map(|v| v.as_primitive::<Int64Type>()).filter(|v| v.is_valid(at));
-            let flags = flags.as_ref().map(|v| v.as_primitive::<Int32Type>()).filter(|v| v.is_valid(at));
-            let ended = || flags.filter(|flags| flags.value(at) & 1 != 0).map(|_| ENDED);
-            let value = value.map(|v| v.value(at)).or_else(|| int.map(|v| v.value(at) as f64)).or_else(ended)?;
+            let value = values
+                .as_ref()
+                .map(|v| v.as_primitive::<Float64Type>())
+                .filter(|v| v.is_valid(at));
+            let int = ints
+                .as_ref()
+                .map(|v| v.as_primitive::<Int64Type>())
+                .filter(|v| v.is_valid(at));
+            let flags = flags
+                .as_ref()
+                .map(|v| v.as_primitive::<Int32Type>())
+                .filter(|v| v.is_valid(at));
+            let ended = || {
+                flags
+                    .filter(|flags| flags.value(at) & 1 != 0)
+                    .map(|_| ENDED)
+            };
+            let value = value
+                .map(|v| v.value(at))
+                .or_else(|| int.map(|v| v.value(at) as f64))
+                .or_else(ended)?;
             let time = times.value(at).div_euclid(1_000_000);
-            (range.0..=range.1).contains(&time).then_some((time, value.to_bits()))
+            (range.0..=range.1)
+                .contains(&time)
+                .then_some((time, value.to_bits()))
         };
         (0..times.len()).filter_map(sample).collect()
     };
-    batches.iter().flat_map(|batch| (0..batch.num_rows()).map(|row| of(batch, row)).collect::<Vec<_>>()).collect()
+    batches
+        .iter()
+        .flat_map(|batch| {
+            (0..batch.num_rows())
+                .map(|row| of(batch, row))
+                .collect::<Vec<_>>()
+        })
+        .collect()
 }
 
 /// Reads the samples of the selected rows with `numbers`.
@@ -75,9 +113,20 @@ async fn by_numbers(
             continue;
         }
         let (mut times, mut values) = (vec![7], vec![7.0]);
-        let count = numbers.next_row().unwrap().unwrap().append(range, ENDED, &mut times, &mut values);
+        let count =
+            numbers
+                .next_row()
+                .unwrap()
+                .unwrap()
+                .append(range, ENDED, &mut times, &mut values);
         assert_eq!((times.len(), values.len()), (count + 1, count + 1));
-        found.push(Some(times.into_iter().zip(values.into_iter().map(f64::to_bits)).skip(1).collect()));
+        found.push(Some(
+            times
+                .into_iter()
+                .zip(values.into_iter().map(f64::to_bits))
+                .skip(1)
+                .collect(),
+        ));
     }
     assert!(numbers.next_row().unwrap().is_none());
     found
@@ -94,7 +143,10 @@ async fn compare(reader: &BlockReader, tenant: &TenantId, rng: &mut StdRng) -> u
             while start < granule.rows.end {
                 let end = (start + rng.random_range(1..40)).min(granule.rows.end);
                 if round == 0 || rng.random_bool(0.4) {
-                    rows.push(RowRange { row_group: granule.row_group, rows: start..end });
+                    rows.push(RowRange {
+                        row_group: granule.row_group,
+                        rows: start..end,
+                    });
                 }
                 start = end;
             }
@@ -135,27 +187,44 @@ async fn samples_of_all_kinds_of_metrics_are_the_same() {
     assert!(samples > 1000, "{samples}");
 }
 
-/// Series that cover every encoding: oversized dictionaries, decimals with exceptions, 64-bit integers, and end
-/// markers.
+/// Series that cover every encoding: oversized dictionaries, decimals with exceptions, 64-bit
+/// integers, and end markers.
 fn series(rng: &mut StdRng) -> Batch {
     let mut batch = MetricBatch::default();
-    batch.common.resources.push(Resource { service_name: "shop".into(), ..Default::default() });
+    batch.common.resources.push(Resource {
+        service_name: "shop".into(),
+        ..Default::default()
+    });
     batch.common.scopes.push(Scope::default());
-    batch.metrics.push(Metric { name: "m".into(), ..Default::default() });
+    batch.metrics.push(Metric {
+        name: "m".into(),
+        ..Default::default()
+    });
     let (series, mut rows) = (rng.random_range(1..400u64), 0);
     for id in 0..series {
-        let (kind, jitter) = (rng.random_range(0..8), [1, 31_000_000, 14_000_000_000][rng.random_range(0..3)]);
+        let (kind, jitter) = (
+            rng.random_range(0..8),
+            [1, 31_000_000, 14_000_000_000][rng.random_range(0..3)],
+        );
         for sample in 0..rng.random_range(1..300) {
             let (point_kind, value) = match kind {
-                0 => (PointKind::Double, f64::from(rng.random_range(0..10_000)) / 100.0),
+                0 => (
+                    PointKind::Double,
+                    f64::from(rng.random_range(0..10_000)) / 100.0,
+                ),
                 1 => (PointKind::Double, rng.random::<f64>()),
-                2 if rng.random_bool(0.02) => (PointKind::Double, f64::from_bits(0x7ff0_0000_0000_0002)),
+                2 if rng.random_bool(0.02) => {
+                    (PointKind::Double, f64::from_bits(0x7ff0_0000_0000_0002))
+                }
                 2 => (PointKind::Double, f64::from(sample)),
                 3 => (PointKind::Int, f64::from_bits(rng.random())),
                 4 if rng.random_bool(0.1) => (PointKind::None, 0.0),
                 4 => (PointKind::Int, f64::from_bits(sample as u64)),
                 5 if rng.random_bool(0.3) => (PointKind::Int, f64::from_bits(sample as u64)),
-                5 => (PointKind::Double, [1.5, f64::NAN, -0.0, f64::INFINITY][rng.random_range(0..4)]),
+                5 => (
+                    PointKind::Double,
+                    [1.5, f64::NAN, -0.0, f64::INFINITY][rng.random_range(0..4)],
+                ),
                 6 => (PointKind::Double, 42.0),
                 _ => (PointKind::None, 0.0),
             };
@@ -191,7 +260,9 @@ async fn damage_is_an_error_and_no_panic() {
     let mut rng = StdRng::seed_from_u64(23);
     let tenant = TenantId::default_tenant();
     // With many series, most of the block is pages, and the footer is at the end.
-    let batches = (0..8).map(|_| (tenant.clone(), Arc::new(series(&mut rng)))).collect();
+    let batches = (0..8)
+        .map(|_| (tenant.clone(), Arc::new(series(&mut rng))))
+        .collect();
     let whole = support::write(Signal::Metrics, &batches, &Default::default());
     let rows = granules(&reader(&whole).await, &tenant).await;
     let mut errors = 0;
@@ -202,7 +273,11 @@ async fn damage_is_an_error_and_no_panic() {
             bytes[at] = rng.random();
         }
         checksums::recompute(&whole.bytes, &mut bytes);
-        let reader = reader(&EncodedBlock { bytes: bytes.into(), ..whole.clone() }).await;
+        let reader = reader(&EncodedBlock {
+            bytes: bytes.into(),
+            ..whole.clone()
+        })
+        .await;
         let mut numbers = reader.numbers(&tenant, &rows).await.unwrap().unwrap();
         let (mut times, mut values) = (Vec::new(), Vec::new());
         loop {

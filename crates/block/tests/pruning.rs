@@ -24,7 +24,9 @@ fn scalar(array: &ArrayRef, row: usize) -> Option<Scalar> {
         DataType::Utf8 => Scalar::String(array.as_string::<i32>().value(row).to_owned()),
         DataType::Int32 => Scalar::Int64(array.as_primitive::<Int32Type>().value(row).into()),
         DataType::Int64 => Scalar::Int64(array.as_primitive::<Int64Type>().value(row)),
-        DataType::Timestamp(..) => Scalar::Int64(array.as_primitive::<TimestampNanosecondType>().value(row)),
+        DataType::Timestamp(..) => {
+            Scalar::Int64(array.as_primitive::<TimestampNanosecondType>().value(row))
+        }
         DataType::Float64 => Scalar::Float64(array.as_primitive::<Float64Type>().value(row)),
         DataType::Boolean => Scalar::Boolean(array.as_boolean().value(row)),
         other => unreachable!("{other}"),
@@ -64,7 +66,11 @@ fn row_tokens(signal: Signal, batch: &RecordBatch, row: usize) -> Vec<String> {
         Signal::Logs => &["body", "severity_text", "event_name"],
         _ => &["name", "status_message", "events"],
     };
-    let mut texts: Vec<String> = names.iter().filter_map(|n| text(batch, n, row)).map(str::to_owned).collect();
+    let mut texts: Vec<String> = names
+        .iter()
+        .filter_map(|n| text(batch, n, row))
+        .map(str::to_owned)
+        .collect();
     for object in ["attributes", "resource"] {
         for (_, value) in json::parse_object(text(batch, object, row).unwrap()) {
             if let Value::Str(text) = value {
@@ -72,18 +78,39 @@ fn row_tokens(signal: Signal, batch: &RecordBatch, row: usize) -> Vec<String> {
             }
         }
     }
-    texts.iter().flat_map(|t| tokens(t)).map(str::to_owned).collect()
+    texts
+        .iter()
+        .flat_map(|t| tokens(t))
+        .map(str::to_owned)
+        .collect()
 }
 
-fn matches(signal: Signal, predicate: &Predicate, columns: &[Column], batch: &RecordBatch, row: usize) -> bool {
-    let column = |name: &str| columns.iter().position(|c| *c == Column::Base(time_or(name))).map(|i| batch.column(i));
-    let Some(Scalar::Int64(time)) = scalar(column(time_column(signal)).unwrap(), row) else { return false };
+fn matches(
+    signal: Signal,
+    predicate: &Predicate,
+    columns: &[Column],
+    batch: &RecordBatch,
+    row: usize,
+) -> bool {
+    let column = |name: &str| {
+        columns
+            .iter()
+            .position(|c| *c == Column::Base(time_or(name)))
+            .map(|i| batch.column(i))
+    };
+    let Some(Scalar::Int64(time)) = scalar(column(time_column(signal)).unwrap(), row) else {
+        return false;
+    };
     let service = text(batch, "service_name", row).unwrap();
     (predicate.min_time..=predicate.max_time).contains(&time)
-        && predicate.services.as_ref().is_none_or(|s| s.iter().any(|s| s == service))
+        && predicate
+            .services
+            .as_ref()
+            .is_none_or(|s| s.iter().any(|s| s == service))
         && predicate.trace_ids.as_ref().is_none_or(|ids| {
             text(batch, "trace_id", row).is_some_and(|hex| {
-                ids.iter().any(|id| id.iter().map(|b| format!("{b:02x}")).collect::<String>() == hex)
+                ids.iter()
+                    .any(|id| id.iter().map(|b| format!("{b:02x}")).collect::<String>() == hex)
             })
         })
         && (predicate.tokens.is_empty() || {
@@ -101,32 +128,57 @@ fn time_or(name: &str) -> &'static str {
     if name == "time" { "time" } else { "start_time" }
 }
 
-fn random_predicate(signal: Signal, rng: &mut StdRng, columns: &[Column], all: &[RecordBatch]) -> Predicate {
+fn random_predicate(
+    signal: Signal,
+    rng: &mut StdRng,
+    columns: &[Column],
+    all: &[RecordBatch],
+) -> Predicate {
     let mut predicate = Predicate::default();
     let batch = all.choose(rng).unwrap();
     let row = rng.random_range(0..batch.num_rows());
     if rng.random_bool(0.3) {
-        let at = columns.iter().position(|c| *c == Column::Base(time_column(signal))).unwrap();
-        let Some(Scalar::Int64(time)) = scalar(batch.column(at), row) else { unreachable!() };
+        let at = columns
+            .iter()
+            .position(|c| *c == Column::Base(time_column(signal)))
+            .unwrap();
+        let Some(Scalar::Int64(time)) = scalar(batch.column(at), row) else {
+            unreachable!()
+        };
         predicate.min_time = time;
         predicate.max_time = time.saturating_add(rng.random_range(0..100_000_000_000));
     }
     if rng.random_bool(0.3) {
-        predicate.services = Some(vec![text(batch, "service_name", row).unwrap().to_owned(), "nobody".into()]);
+        predicate.services = Some(vec![
+            text(batch, "service_name", row).unwrap().to_owned(),
+            "nobody".into(),
+        ]);
     }
     if signal != Signal::Metrics && rng.random_bool(0.2) {
         let hex = text(batch, "trace_id", row).unwrap_or("00000000000000000000000000000001");
-        let id: Vec<u8> = (0..16).map(|i| u8::from_str_radix(&hex[2 * i..2 * i + 2], 16).unwrap()).collect();
+        let id: Vec<u8> = (0..16)
+            .map(|i| u8::from_str_radix(&hex[2 * i..2 * i + 2], 16).unwrap())
+            .collect();
         predicate.trace_ids = Some(vec![[9; 16], id.try_into().unwrap()]);
     }
     if signal != Signal::Metrics && rng.random_bool(0.3) {
-        predicate.tokens.extend(row_tokens(signal, batch, row).choose(rng).cloned());
+        predicate
+            .tokens
+            .extend(row_tokens(signal, batch, row).choose(rng).cloned());
     }
     for _ in 0..rng.random_range(0..3) {
         let at = rng.random_range(0..columns.len());
-        let Some(value) = scalar(batch.column(at), row) else { continue };
-        let op = *[Op::Eq, Op::NotEq, Op::Lt, Op::Le, Op::Gt, Op::Ge].choose(rng).unwrap();
-        predicate.comparisons.push(Comparison { column: columns[at].clone(), op, value });
+        let Some(value) = scalar(batch.column(at), row) else {
+            continue;
+        };
+        let op = *[Op::Eq, Op::NotEq, Op::Lt, Op::Le, Op::Gt, Op::Ge]
+            .choose(rng)
+            .unwrap();
+        predicate.comparisons.push(Comparison {
+            column: columns[at].clone(),
+            op,
+            value,
+        });
     }
     predicate
 }
@@ -135,7 +187,9 @@ fn nothing_is_lost(signal: Signal, seed: u64) -> usize {
     let mut rng = StdRng::seed_from_u64(seed);
     let batches = support::batches(signal, &mut rng);
     let block = support::write(signal, &batches, &support::small_options(&mut rng));
-    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .build()
+        .unwrap();
     runtime.block_on(async {
         let store = support::store(&block).await;
         let mut pruned = 0;
@@ -155,28 +209,42 @@ fn nothing_is_lost(signal: Signal, seed: u64) -> usize {
                     }
                 }
             }
-            let (found, stats) = support::scan(&store, &block, tenant, &columns, predicate.clone()).await;
-            let mine = batches.iter().filter(|(owner, _)| owner == tenant).map(|(_, batch)| batch.clone().into());
-            let in_tail = Vec::from_iter(
-                mine.filter_map(|piece| bonghwa_block::matching_rows(&piece, &columns, &predicate).unwrap()),
-            );
+            let (found, stats) =
+                support::scan(&store, &block, tenant, &columns, predicate.clone()).await;
+            let mine = batches
+                .iter()
+                .filter(|(owner, _)| owner == tenant)
+                .map(|(_, batch)| batch.clone().into());
+            let in_tail = Vec::from_iter(mine.filter_map(|piece| {
+                bonghwa_block::matching_rows(&piece, &columns, &predicate).unwrap()
+            }));
             // Filtering a tail is exact, except for partial words, special floats and sample times.
-            let has_float = predicate.comparisons.iter().any(|c| matches!(c.value, Scalar::Float64(_)));
+            let has_float = predicate
+                .comparisons
+                .iter()
+                .any(|c| matches!(c.value, Scalar::Float64(_)));
             let is_exact = signal != Signal::Metrics && predicate.tokens.is_empty() && !has_float;
             for (found, is_exact) in [(found, false), (in_tail, is_exact)] {
                 let mut found = support::rows(&found);
                 for row in support::rows(&wanted) {
                     let at = found.iter().position(|f| *f == row);
-                    found.swap_remove(at.unwrap_or_else(|| panic!("seed {seed}: {predicate:?} lost {row:?}")));
+                    found.swap_remove(
+                        at.unwrap_or_else(|| panic!("seed {seed}: {predicate:?} lost {row:?}")),
+                    );
                 }
-                assert!(!is_exact || found.is_empty(), "seed {seed}: {predicate:?} lets {found:?} through");
+                assert!(
+                    !is_exact || found.is_empty(),
+                    "seed {seed}: {predicate:?} lets {found:?} through"
+                );
             }
             let row_groups = stats.row_groups_by_time
                 + stats.row_groups_by_service
                 + stats.row_groups_by_trace_id
                 + stats.row_groups_by_tokens
                 + stats.row_groups_by_statistics;
-            assert!(row_groups <= stats.row_groups_total && stats.granules_kept <= stats.granules_total);
+            assert!(
+                row_groups <= stats.row_groups_total && stats.granules_kept <= stats.granules_total
+            );
             pruned += stats.granules_total - stats.granules_kept;
         }
         pruned

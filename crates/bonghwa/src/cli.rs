@@ -10,8 +10,8 @@ use clap::{Args, Parser, Subcommand};
 use crate::config::{Config, load};
 use crate::{auth, commands};
 
-/// Logs, metrics and traces in one system: OTLP, remote write and scrapes in, Parquet on object storage, PromQL, LogQL,
-/// TraceQL and SQL out, alarms built in.
+/// Logs, metrics and traces in one system: OTLP, remote write and scrapes in, Parquet on object
+/// storage, PromQL, LogQL, TraceQL and SQL out, alarms built in.
 #[derive(Parser)]
 #[command(name = "bonghwa", version, propagate_version = true)]
 pub struct Cli {
@@ -57,8 +57,8 @@ enum Command {
 
 #[derive(Subcommand)]
 enum ConfigCommand {
-    /// Validate the configuration and the files of callers, scrape jobs, rules and receivers that it names. The exit
-    /// code is not 0 if one is invalid.
+    /// Validate the configuration and the files of callers, scrape jobs, rules and receivers that
+    /// it names. The exit code is not 0 if one is invalid.
     Check(ServeFlags),
     /// Print the configuration as YAML, defaults filled in and secrets hidden.
     Show(ServeFlags),
@@ -75,7 +75,8 @@ enum BlockCommand {
     },
     /// Check blocks against their checksums. The exit code is 1 if one is damaged.
     Verify {
-        /// Parquet files, or directories that contain them. If none is given, the configured object store is checked.
+        /// Parquet files, or directories that contain them. If none is given, the configured object
+        /// store is checked.
         paths: Vec<PathBuf>,
         #[command(flatten)]
         flags: Box<ServeFlags>,
@@ -84,19 +85,20 @@ enum BlockCommand {
 
 #[derive(Subcommand)]
 enum MetaCommand {
-    /// Rebuild the catalog in an empty data directory from the blocks in the object store. Stop the server first.
+    /// Rebuild the catalog in an empty data directory from the blocks in the object store. Stop the
+    /// server first.
     Rebuild(ServeFlags),
 }
 
-/// The flags of `serve`. Each also has a key in the configuration file and an environment variable `BONGHWA_<KEY>`. In
-/// a variable, two underscores separate sections.
+/// The flags of `serve`. Each also has a key in the configuration file and an environment variable
+/// `BONGHWA_<KEY>`. In a variable, two underscores separate sections.
 #[derive(Args, Default)]
 pub struct ServeFlags {
     /// Configuration file (YAML).
     #[arg(long, env = "BONGHWA_CONFIG", value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Roles to run: all, or some of distributor, ingester, meta, querier, compactor, scraper, ruler, separated by
-    /// commas [default: all].
+    /// Roles to run: all, or some of distributor, ingester, meta, querier, compactor, scraper,
+    /// ruler, separated by commas [default: all].
     #[arg(long)]
     target: Option<String>,
     /// This node's name [default: host name].
@@ -105,16 +107,19 @@ pub struct ServeFlags {
     /// This node's failure domain. Replicas go to different zones if there are enough zones.
     #[arg(long, value_name = "ZONE")]
     zone: Option<String>,
-    /// The gRPC address at which other nodes reach this node [default: the host name with grpc-listen's port].
+    /// The gRPC address at which other nodes reach this node [default: the host name with
+    /// grpc-listen's port].
     #[arg(long, value_name = "HOST:PORT")]
     advertise: Option<String>,
     /// gRPC addresses of meta nodes, separated by commas.
     #[arg(long, value_name = "HOST:PORT,...")]
     join: Option<String>,
-    /// The gRPC addresses of all meta nodes, including this one, separated by commas. Only for meta nodes.
+    /// The gRPC addresses of all meta nodes, including this one, separated by commas. Only for meta
+    /// nodes.
     #[arg(long, value_name = "HOST:PORT,...")]
     meta_peers: Option<String>,
-    /// Number of ingesters that store each partition. Only meta nodes use it [default: 1 with `--target all`, else 3].
+    /// Number of ingesters that store each partition. Only meta nodes use it [default: 1 with
+    /// `--target all`, else 3].
     #[arg(long, value_name = "N")]
     replication_factor: Option<String>,
     /// Leave the cluster on shutdown. This node's partitions are replaced and flushed first.
@@ -135,23 +140,26 @@ pub struct ServeFlags {
     /// Listen address for OTLP over HTTP [default: 0.0.0.0:4318].
     #[arg(long, value_name = "IP:PORT")]
     otlp_http_listen: Option<String>,
-    /// Where blocks are stored: file:///path, s3://bucket/prefix or memory:// [default: file://DATA_DIR/objects].
+    /// Where blocks are stored: file:///path, s3://bucket/prefix or memory:// [default:
+    /// file://DATA_DIR/objects].
     #[arg(long, value_name = "URL")]
     object_store: Option<String>,
     /// URL of an S3-compatible server.
     #[arg(long, value_name = "URL")]
     s3_endpoint: Option<String>,
-    /// Prometheus configuration file (YAML) with the scrape_configs to run. Reloaded when it changes.
+    /// Prometheus configuration file (YAML) with the scrape_configs to run. Reloaded when it
+    /// changes.
     #[arg(long, value_name = "FILE")]
     scrape_config: Option<String>,
-    /// `multi` or `single`. With `single`, X-Scope-OrgID is ignored, and queries read all tenants [default: multi].
+    /// `multi` or `single`. With `single`, X-Scope-OrgID is ignored, and queries read all tenants
+    /// [default: multi].
     #[arg(long, value_name = "multi|single")]
     tenancy: Option<String>,
     /// Directory of rule files in Prometheus' format. They are reloaded when they change.
     #[arg(long, value_name = "DIR")]
     rules: Option<String>,
-    /// Whether the built-in rules run: `auto`, `default` (always) or `none`. With `auto` they run as soon as a receiver
-    /// is configured [default: auto].
+    /// Whether the built-in rules run: `auto`, `default` (always) or `none`. With `auto` they run
+    /// as soon as a receiver is configured [default: auto].
     #[arg(long, value_name = "auto|default|none")]
     rule_pack: Option<String>,
     /// File with alert routes and receivers in Alertmanager's format. Reloaded when it changes.
@@ -191,7 +199,10 @@ impl ServeFlags {
             ("join", self.join),
             ("meta_peers", self.meta_peers),
             ("replication_factor", self.replication_factor),
-            ("drain_on_shutdown", self.drain_on_shutdown.then(|| "true".to_owned())),
+            (
+                "drain_on_shutdown",
+                self.drain_on_shutdown.then(|| "true".to_owned()),
+            ),
             ("data_dir", self.data_dir),
             ("http_listen", self.http_listen),
             ("grpc_listen", self.grpc_listen),
@@ -204,7 +215,10 @@ impl ServeFlags {
             ("ruler.rules", self.rules),
             ("ruler.rule_pack", self.rule_pack),
             ("ruler.alertmanager_config", self.alertmanager_config),
-            ("ruler.telegram.bot_token_file", self.telegram_bot_token_file),
+            (
+                "ruler.telegram.bot_token_file",
+                self.telegram_bot_token_file,
+            ),
             ("ruler.telegram.chat_id", self.telegram_chat_id),
             ("external_url", self.external_url),
             ("pages_listen", self.pages_listen),
@@ -212,7 +226,10 @@ impl ServeFlags {
             ("tls.key", self.tls_key),
             ("tls.ca", self.tls_ca),
         ];
-        let flags: Vec<(&str, String)> = flags.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
+        let flags: Vec<(&str, String)> = flags
+            .into_iter()
+            .filter_map(|(key, value)| Some((key, value?)))
+            .collect();
         Ok(load(self.config.as_deref(), std::env::vars(), &flags)?)
     }
 }
@@ -224,8 +241,8 @@ pub fn run(cli: Cli) -> Result<()> {
             let config = flags.load()?;
             let runtime = runtime()?;
             let result = runtime.block_on(crate::serve::serve(config));
-            // All durable state is closed by now. Without a timeout, a query that never yields could keep the process
-            // alive.
+            // All durable state is closed by now. Without a timeout, a query that never yields
+            // could keep the process alive.
             runtime.shutdown_timeout(Duration::from_secs(1));
             result
         }
@@ -238,7 +255,10 @@ pub fn run(cli: Cli) -> Result<()> {
                 ScrapeConfig::load(&config.scrape.config).context("scrape.config")?;
             }
             if config.roles()?.has("ruler") {
-                let problems = config.ruler_options().problems().map_err(anyhow::Error::msg)?;
+                let problems = config
+                    .ruler_options()
+                    .problems()
+                    .map_err(anyhow::Error::msg)?;
                 anyhow::ensure!(problems.is_empty(), "{}", problems.join("\n"));
             }
             println!("the configuration is good");
@@ -265,11 +285,15 @@ pub fn run(cli: Cli) -> Result<()> {
         Command::Rules(command) => runtime()?.block_on(commands::rules::run(command)),
         Command::Alert(command) => runtime()?.block_on(commands::alert::run(command)),
         Command::Ring(args) => runtime()?.block_on(commands::ring::run(args)),
-        Command::Block(BlockCommand::Inspect { file }) => runtime()?.block_on(commands::block::inspect(&file)),
+        Command::Block(BlockCommand::Inspect { file }) => {
+            runtime()?.block_on(commands::block::inspect(&file))
+        }
         Command::Block(BlockCommand::Verify { paths, flags }) => {
             runtime()?.block_on(commands::block::verify(&paths, &flags.load()?))
         }
-        Command::Meta(MetaCommand::Rebuild(flags)) => runtime()?.block_on(commands::meta::rebuild(flags.load()?)),
+        Command::Meta(MetaCommand::Rebuild(flags)) => {
+            runtime()?.block_on(commands::meta::rebuild(flags.load()?))
+        }
     }
 }
 

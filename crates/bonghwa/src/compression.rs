@@ -1,8 +1,9 @@
-//! Compresses responses for clients that accept it. Small or already compressed responses stay unchanged. A large
-//! response is encoded in chunks as it is sent. Streamed data is never held back.
+//! Compresses responses for clients that accept it. Small or already compressed responses stay
+//! unchanged. A large response is encoded in chunks as it is sent. Streamed data is never held
+//! back.
 //!
-//! This layer uses `flate2` and `zstd` directly, because the layer of `tower-http` would add three crates. Encoding in
-//! chunks blocks no worker thread. Brotli and deflate are not supported.
+//! This layer uses `flate2` and `zstd` directly, because the layer of `tower-http` would add three
+//! crates. Encoding in chunks blocks no worker thread. Brotli and deflate are not supported.
 
 use std::io::{self, Write};
 
@@ -21,7 +22,12 @@ const LARGE: u64 = 4 * 1024;
 /// Bytes that are encoded at once, so that other requests are not kept waiting.
 const PIECE: usize = 32 * 1024;
 /// The content types to compress. Remote read and Arrow streams have their own compression.
-const SHRINKS: [&str; 4] = ["application/json", "application/x-ndjson", "application/openmetrics-text", "text/"];
+const SHRINKS: [&str; 4] = [
+    "application/json",
+    "application/x-ndjson",
+    "application/openmetrics-text",
+    "text/",
+];
 
 /// Adds response compression to the routes.
 pub fn compressed(router: Router) -> Router {
@@ -31,7 +37,9 @@ pub fn compressed(router: Router) -> Router {
         if !is_worth_it(&response) {
             return response;
         }
-        response.headers_mut().append(header::VARY, HeaderValue::from_static("accept-encoding"));
+        response
+            .headers_mut()
+            .append(header::VARY, HeaderValue::from_static("accept-encoding"));
         match coding {
             Some(coding) => coding.encode(response),
             None => response,
@@ -41,9 +49,16 @@ pub fn compressed(router: Router) -> Router {
 
 fn is_worth_it(response: &Response) -> bool {
     let headers = response.headers();
-    let content_type = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let content_type = headers
+        .get(header::CONTENT_TYPE)
+        .and_then(|value| value.to_str().ok())
+        .unwrap_or_default();
     // A stream does not know its size.
-    let large = response.body().size_hint().exact().is_none_or(|bytes| bytes >= LARGE);
+    let large = response
+        .body()
+        .size_hint()
+        .exact()
+        .is_none_or(|bytes| bytes >= LARGE);
     large
         && !headers.contains_key(header::CONTENT_ENCODING)
         && SHRINKS.iter().any(|kind| content_type.starts_with(kind))
@@ -59,31 +74,51 @@ enum Coding {
 impl Coding {
     /// Returns the best compression that Accept-Encoding names.
     fn accepted(headers: &HeaderMap) -> Option<Self> {
-        let lists = headers.get_all(header::ACCEPT_ENCODING).into_iter().filter_map(|list| list.to_str().ok());
+        let lists = headers
+            .get_all(header::ACCEPT_ENCODING)
+            .into_iter()
+            .filter_map(|list| list.to_str().ok());
         let weighed = lists.flat_map(|list| list.split(',')).filter_map(|item| {
             let (name, parameters) = item.split_once(';').unwrap_or((item, ""));
             let coding = match name.trim() {
                 name if name.eq_ignore_ascii_case("zstd") => Self::Zstd,
-                name if name.eq_ignore_ascii_case("gzip") || name.eq_ignore_ascii_case("x-gzip") => Self::Gzip,
+                name if name.eq_ignore_ascii_case("gzip")
+                    || name.eq_ignore_ascii_case("x-gzip") =>
+                {
+                    Self::Gzip
+                }
                 _ => return None,
             };
-            let weight = parameters.trim().strip_prefix("q=").map_or(Some(1.0), |weight| weight.trim().parse().ok())?;
+            let weight = parameters
+                .trim()
+                .strip_prefix("q=")
+                .map_or(Some(1.0), |weight| weight.trim().parse().ok())?;
             Some((weight, coding)).filter(|(weight, _)| *weight > 0.0)
         });
-        weighed.max_by(|(a, one), (b, other)| f32::total_cmp(a, b).then(one.cmp(other))).map(|(_, coding)| coding)
+        weighed
+            .max_by(|(a, one), (b, other)| f32::total_cmp(a, b).then(one.cmp(other)))
+            .map(|(_, coding)| coding)
     }
 
     fn encode(self, response: Response) -> Response {
-        let Ok(encoder) = Encoder::new(self) else { return response };
+        let Ok(encoder) = Encoder::new(self) else {
+            return response;
+        };
         let (mut parts, body) = response.into_parts();
         let name = match self {
             Self::Gzip => "gzip",
             Self::Zstd => "zstd",
         };
-        parts.headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static(name));
+        parts
+            .headers
+            .insert(header::CONTENT_ENCODING, HeaderValue::from_static(name));
         parts.headers.remove(header::CONTENT_LENGTH);
-        let encoding =
-            Encoding { body: body.into_data_stream(), piece: Bytes::new(), encoder: Some(encoder), held: false };
+        let encoding = Encoding {
+            body: body.into_data_stream(),
+            piece: Bytes::new(),
+            encoder: Some(encoder),
+            held: false,
+        };
         let pieces = stream::try_unfold(encoding, async |mut encoding| {
             Ok::<_, axum::Error>(encoding.next().await?.map(|piece| (piece, encoding)))
         });
@@ -106,7 +141,9 @@ impl Encoding {
     /// Returns the next chunk to send, or `None` at the end.
     async fn next(&mut self) -> Result<Option<Bytes>, axum::Error> {
         loop {
-            let Some(encoder) = &mut self.encoder else { return Ok(None) };
+            let Some(encoder) = &mut self.encoder else {
+                return Ok(None);
+            };
             if self.piece.is_empty() {
                 // Flush the encoder when the body has no data ready.
                 let next = match self.held {
@@ -136,7 +173,11 @@ impl Encoding {
     }
 
     fn end(&mut self) -> Result<Option<Bytes>, axum::Error> {
-        self.encoder.take().map(Encoder::finish).transpose().map_err(axum::Error::new)
+        self.encoder
+            .take()
+            .map(Encoder::finish)
+            .transpose()
+            .map_err(axum::Error::new)
     }
 }
 
@@ -146,7 +187,8 @@ enum Encoder {
 }
 
 impl Encoder {
-    /// Creates an encoder with a fast compression level, because a query may take only a millisecond.
+    /// Creates an encoder with a fast compression level, because a query may take only a
+    /// millisecond.
     fn new(coding: Coding) -> io::Result<Self> {
         Ok(match coding {
             Coding::Gzip => Self::Gzip(GzEncoder::new(Vec::new(), flate2::Compression::fast())),
@@ -200,10 +242,20 @@ mod tests {
 
     async fn answer(path: &str, accepts: Option<&str>) -> (HeaderMap, Vec<u8>) {
         let json = |body: String| async { ([(header::CONTENT_TYPE, "application/json")], body) };
-        let lines = || stream::iter((0..9).map(|n| Ok::<_, io::Error>(format!("{{\"line\":{n}}}\n"))));
-        let streamed =
-            move || async move { ([(header::CONTENT_TYPE, "application/x-ndjson")], Body::from_stream(lines())) };
-        let packed = || async { ([(header::CONTENT_TYPE, "application/x-protobuf")], vec![7; 100_000]) };
+        let lines =
+            || stream::iter((0..9).map(|n| Ok::<_, io::Error>(format!("{{\"line\":{n}}}\n"))));
+        let streamed = move || async move {
+            (
+                [(header::CONTENT_TYPE, "application/x-ndjson")],
+                Body::from_stream(lines()),
+            )
+        };
+        let packed = || async {
+            (
+                [(header::CONTENT_TYPE, "application/x-protobuf")],
+                vec![7; 100_000],
+            )
+        };
         let router = Router::new()
             .route("/small", get(move || json("1".repeat(4000))))
             .route("/large", get(move || json("12345".repeat(100_000))))
@@ -213,9 +265,18 @@ mod tests {
         if let Some(accepts) = accepts {
             request = request.header(header::ACCEPT_ENCODING, accepts);
         }
-        let response = compressed(router).oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
+        let response = compressed(router)
+            .oneshot(request.body(Body::empty()).unwrap())
+            .await
+            .unwrap();
         let (parts, body) = response.into_parts();
-        (parts.headers, axum::body::to_bytes(body, usize::MAX).await.unwrap().to_vec())
+        (
+            parts.headers,
+            axum::body::to_bytes(body, usize::MAX)
+                .await
+                .unwrap()
+                .to_vec(),
+        )
     }
 
     fn header_of(headers: &HeaderMap, name: header::HeaderName) -> Option<&str> {
@@ -225,8 +286,13 @@ mod tests {
     fn unpacked(coding: &str, body: &[u8]) -> String {
         let mut text = String::new();
         match coding {
-            "gzip" => flate2::read::GzDecoder::new(body).read_to_string(&mut text).unwrap(),
-            _ => zstd::stream::read::Decoder::new(body).unwrap().read_to_string(&mut text).unwrap(),
+            "gzip" => flate2::read::GzDecoder::new(body)
+                .read_to_string(&mut text)
+                .unwrap(),
+            _ => zstd::stream::read::Decoder::new(body)
+                .unwrap()
+                .read_to_string(&mut text)
+                .unwrap(),
         };
         text
     }
@@ -241,28 +307,60 @@ mod tests {
             ("zstd;q=0, x-gzip", "gzip"),
         ] {
             let (headers, body) = answer("/large", Some(accepts)).await;
-            assert_eq!(header_of(&headers, header::CONTENT_ENCODING), Some(coding), "{accepts}");
+            assert_eq!(
+                header_of(&headers, header::CONTENT_ENCODING),
+                Some(coding),
+                "{accepts}"
+            );
             assert_eq!(header_of(&headers, header::VARY), Some("accept-encoding"));
             assert_eq!(header_of(&headers, header::CONTENT_LENGTH), None);
-            assert!(body.len() < large.len() / 10, "{accepts}: {} bytes", body.len());
+            assert!(
+                body.len() < large.len() / 10,
+                "{accepts}: {} bytes",
+                body.len()
+            );
             assert!(unpacked(coding, &body) == large, "{accepts}");
             // A stream is compressed too, even a short one.
             let (headers, body) = answer("/lines", Some(accepts)).await;
-            assert_eq!(header_of(&headers, header::CONTENT_ENCODING), Some(coding), "{accepts}");
-            assert_eq!(unpacked(coding, &body).lines().last(), Some(r#"{"line":8}"#));
+            assert_eq!(
+                header_of(&headers, header::CONTENT_ENCODING),
+                Some(coding),
+                "{accepts}"
+            );
+            assert_eq!(
+                unpacked(coding, &body).lines().last(),
+                Some(r#"{"line":8}"#)
+            );
         }
     }
 
     #[tokio::test]
     async fn other_answers_stay_as_they_are() {
-        for accepts in [None, Some("identity"), Some("br, deflate"), Some("gzip;q=0, *")] {
+        for accepts in [
+            None,
+            Some("identity"),
+            Some("br, deflate"),
+            Some("gzip;q=0, *"),
+        ] {
             let (headers, body) = answer("/large", accepts).await;
-            assert_eq!((header_of(&headers, header::CONTENT_ENCODING), body.len()), (None, 500_000), "{accepts:?}");
-            assert_eq!(header_of(&headers, header::VARY), Some("accept-encoding"), "caches tell them apart");
+            assert_eq!(
+                (header_of(&headers, header::CONTENT_ENCODING), body.len()),
+                (None, 500_000),
+                "{accepts:?}"
+            );
+            assert_eq!(
+                header_of(&headers, header::VARY),
+                Some("accept-encoding"),
+                "caches tell them apart"
+            );
         }
         for (path, bytes) in [("/small", 4000), ("/packed", 100_000)] {
             let (headers, body) = answer(path, Some("gzip, zstd")).await;
-            assert_eq!((header_of(&headers, header::CONTENT_ENCODING), body.len()), (None, bytes), "{path}");
+            assert_eq!(
+                (header_of(&headers, header::CONTENT_ENCODING), body.len()),
+                (None, bytes),
+                "{path}"
+            );
             assert_eq!(header_of(&headers, header::VARY), None, "{path}");
         }
     }
@@ -272,7 +370,9 @@ mod tests {
         let (send, receive) = tokio::sync::mpsc::channel(1);
         let body = Body::from_stream(tokio_stream::wrappers::ReceiverStream::new(receive));
         let mut response = Response::new(body);
-        response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("text/csv"));
+        response
+            .headers_mut()
+            .insert(header::CONTENT_TYPE, HeaderValue::from_static("text/csv"));
         let mut pieces = Coding::Gzip.encode(response).into_body().into_data_stream();
         let mut seen = Vec::new();
         for line in ["one\n", "two\n"] {

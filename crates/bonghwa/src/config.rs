@@ -37,26 +37,30 @@ use crate::units::{Size, Time};
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Config {
-    /// Roles that this process runs: `all`, or some of `distributor`, `ingester`, `meta`, `querier`,
-    /// `compactor`, `scraper` and `ruler`, separated by commas.
+    /// Roles that this process runs: `all`, or some of `distributor`, `ingester`, `meta`,
+    /// `querier`, `compactor`, `scraper` and `ruler`, separated by commas.
     pub target: String,
     /// This node's name in the cluster. Empty: the host name.
     pub node_name: String,
-    /// The failure domain that this node is in. Replicas of a partition go to different zones if there are enough
-    /// zones.
+    /// The failure domain that this node is in. Replicas of a partition go to different zones if
+    /// there are enough zones.
     pub zone: String,
-    /// HOST:PORT at which other nodes reach this node's gRPC listener. Empty: the address of `grpc_listen`, with the
-    /// host name in place of 0.0.0.0.
+    /// HOST:PORT at which other nodes reach this node's gRPC listener. Empty: the address of
+    /// `grpc_listen`, with the host name in place of 0.0.0.0.
     pub advertise: String,
-    /// The gRPC addresses (HOST:PORT) of meta nodes, separated by commas. If a name resolves to several addresses, as a
-    /// headless Kubernetes service does, each address is a meta node. Empty: this process runs meta itself.
+    /// The gRPC addresses (HOST:PORT) of meta nodes, separated by commas. If a name resolves to
+    /// several addresses, as a headless Kubernetes service does, each address is a meta node.
+    /// Empty: this process runs meta itself.
     pub join: String,
-    /// The gRPC addresses (HOST:PORT) of all meta nodes, including this one, separated by commas. Set the same list on
-    /// every node with the role `meta`, and on no other node. Empty: this node is the only meta node.
+    /// The gRPC addresses (HOST:PORT) of all meta nodes, including this one, separated by commas.
+    /// Set the same list on every node with the role `meta`, and on no other node. Empty: this node
+    /// is the only meta node.
     pub meta_peers: String,
-    /// Number of ingesters that store each partition. 0 chooses it automatically: 1 if `target` is `all`, otherwise 3.
+    /// Number of ingesters that store each partition. 0 chooses it automatically: 1 if `target` is
+    /// `all`, otherwise 3.
     pub replication_factor: usize,
-    /// Whether the node leaves the cluster on shutdown. Its partitions are then replaced and flushed before it exits.
+    /// Whether the node leaves the cluster on shutdown. Its partitions are then replaced and
+    /// flushed before it exits.
     pub drain_on_shutdown: bool,
     /// Directory for the replicated log. It also holds the blocks, unless `object_store` is set.
     pub data_dir: PathBuf,
@@ -68,20 +72,22 @@ pub struct Config {
     pub otlp_grpc_listen: String,
     /// Listen address for OTLP over HTTP.
     pub otlp_http_listen: String,
-    /// Address of an extra listener that serves only the alert pages that notifications link to. Empty: no such
-    /// listener.
+    /// Address of an extra listener that serves only the alert pages that notifications link to.
+    /// Empty: no such listener.
     pub pages_listen: String,
-    /// Base URL at which users reach the alert pages, for example from a phone. Empty: notifications have no links.
+    /// Base URL at which users reach the alert pages, for example from a phone. Empty:
+    /// notifications have no links.
     pub external_url: String,
     /// The address of Grafana, for links to Explore.
     pub grafana_url: String,
-    /// With `multi`, the header `X-Scope-OrgID` names the tenant. With `single`, it is ignored: writes go to the tenant
-    /// `default`, and queries read all tenants.
+    /// With `multi`, the header `X-Scope-OrgID` names the tenant. With `single`, it is ignored:
+    /// writes go to the tenant `default`, and queries read all tenants.
     pub tenancy: Tenancy,
     /// Where blocks are stored: `file:///path`, `s3://bucket/prefix` or `memory://`. Empty:
     /// `file://<data_dir>/objects`.
     pub object_store: String,
-    /// Settings for S3-compatible object stores. Credentials can also come from the AWS environment variables.
+    /// Settings for S3-compatible object stores. Credentials can also come from the AWS environment
+    /// variables.
     pub s3: S3,
     /// TLS between nodes.
     pub tls: Tls,
@@ -123,36 +129,43 @@ pub struct S3 {
     pub region: String,
     /// The S3 access key id. Empty: taken from the environment.
     pub access_key_id: String,
-    /// The S3 secret key. Empty: taken from the environment. Hidden when the configuration is shown.
+    /// The S3 secret key. Empty: taken from the environment. Hidden when the configuration is
+    /// shown.
     pub secret_access_key: String,
     /// The session token for temporary S3 keys. Hidden when the configuration is shown.
     pub session_token: String,
 }
 
-/// TLS between nodes, on `grpc_listen` and on outgoing connections. It is off if all keys are empty.
+/// TLS between nodes, on `grpc_listen` and on outgoing connections. It is off if all keys are
+/// empty.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Tls {
-    /// PEM file with this node's certificate chain. The node presents it both as a server and as a client.
+    /// PEM file with this node's certificate chain. The node presents it both as a server and as a
+    /// client.
     pub cert: String,
     /// PEM file with the private key for `tls.cert`.
     pub key: String,
-    /// PEM file with the certificate authorities that must have signed other nodes' certificates. Callers without such
-    /// a certificate are refused.
+    /// PEM file with the certificate authorities that must have signed other nodes' certificates.
+    /// Callers without such a certificate are refused.
     pub ca: String,
-    /// The name that other nodes' certificates must contain. Empty: the host in each node's address.
+    /// The name that other nodes' certificates must contain. Empty: the host in each node's
+    /// address.
     pub server_name: String,
 }
 
-/// Authentication of callers on all listeners except `grpc_listen`, which the section `tls` protects.
+/// Authentication of callers on all listeners except `grpc_listen`, which the section `tls`
+/// protects.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Auth {
-    /// Whether callers need credentials. If false, any caller can choose any tenant with `X-Scope-OrgID`.
+    /// Whether callers need credentials. If false, any caller can choose any tenant with
+    /// `X-Scope-OrgID`.
     pub enabled: bool,
-    /// YAML file with a list `callers`. Each caller has a `name`, credentials, `tenants` (a list or `"*"`) and `rights`
-    /// (any of `read`, `write`, `alerts`, `admin`). Credentials are `token` or `token_sha256`, or a `username` with
-    /// `password` or `password_sha256`. The file is reloaded when it changes.
+    /// YAML file with a list `callers`. Each caller has a `name`, credentials, `tenants` (a list or
+    /// `"*"`) and `rights` (any of `read`, `write`, `alerts`, `admin`). Credentials are `token` or
+    /// `token_sha256`, or a `username` with `password` or `password_sha256`. The file is reloaded
+    /// when it changes.
     pub file: PathBuf,
 }
 
@@ -164,11 +177,12 @@ pub struct Cluster {
     pub heartbeat: Time,
     /// A node that sends no heartbeat for this long gets no new replicas.
     pub unreachable_after: Time,
-    /// A node that sends no heartbeat for this long counts as lost. A lost ingester's partitions are sealed by the
-    /// remaining replicas and replaced. Any other lost node is removed from the cluster.
+    /// A node that sends no heartbeat for this long counts as lost. A lost ingester's partitions
+    /// are sealed by the remaining replicas and replaced. Any other lost node is removed from the
+    /// cluster.
     pub lost_after: Time,
-    /// How often the leader of a replicated log sends a heartbeat to its followers. They elect a new leader after seven
-    /// to eight intervals without one.
+    /// How often the leader of a replicated log sends a heartbeat to its followers. They elect a
+    /// new leader after seven to eight intervals without one.
     pub log_heartbeat: Time,
     /// How long a draining node may take before the process ends anyway.
     pub drain_timeout: Time,
@@ -184,10 +198,11 @@ pub struct Distributor {
     pub max_decompressed_bytes: Size,
     /// Maximum total size of the request bodies in memory. Further requests get status 503.
     pub max_inflight_bytes: Size,
-    /// Time limit for receiving a request body. Each chunk must arrive within a tenth of this time. A slower request
-    /// gets status 503.
+    /// Time limit for receiving a request body. Each chunk must arrive within a tenth of this time.
+    /// A slower request gets status 503.
     pub body_timeout: Time,
-    /// gRPC clients are asked to reconnect within this time, so that new distributors get traffic. 0: never.
+    /// gRPC clients are asked to reconnect within this time, so that new distributors get traffic.
+    /// 0: never.
     pub max_connection_age: Time,
     /// The origins whose pages may send OTLP from a browser, such as `https://*.example.com`.
     pub allowed_origins: Vec<String>,
@@ -197,15 +212,17 @@ pub struct Distributor {
     pub max_depth: usize,
     /// Maximum size of a log line. A longer line is rejected.
     pub max_line_bytes: Size,
-    /// How far in the future a record's timestamp may be. A record with a later timestamp is rejected.
+    /// How far in the future a record's timestamp may be. A record with a later timestamp is
+    /// rejected.
     pub max_future: Time,
-    /// The label that identifies a high-availability group of Prometheus servers. It is stored with the series. Applies
-    /// to remote write for tenants with `accept_ha_samples`.
+    /// The label that identifies a high-availability group of Prometheus servers. It is stored with
+    /// the series. Applies to remote write for tenants with `accept_ha_samples`.
     pub ha_cluster_label: String,
-    /// The label that identifies one Prometheus server within a high-availability group. It is removed from the series.
+    /// The label that identifies one Prometheus server within a high-availability group. It is
+    /// removed from the series.
     pub ha_replica_label: String,
-    /// If the elected Prometheus server of a high-availability group sends nothing for this long, another one is
-    /// elected.
+    /// If the elected Prometheus server of a high-availability group sends nothing for this long,
+    /// another one is elected.
     pub ha_failover: Time,
     /// Fields of JSON and logfmt log lines that are also stored as attributes, such as `order_id`.
     pub promote_log_fields: Vec<String>,
@@ -215,17 +232,19 @@ pub struct Distributor {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Ingester {
-    /// Number of partitions per signal that have an ingester as their home node. Only meta nodes use this setting.
+    /// Number of partitions per signal that have an ingester as their home node. Only meta nodes
+    /// use this setting.
     pub partitions_per_signal: usize,
     /// A partition is flushed when its head (its unflushed data) uses this much memory.
     pub flush_bytes: Size,
     /// A partition is flushed when its oldest record is this old.
     pub flush_age: Time,
-    /// Memory limit for the heads (unflushed data) of all partitions. One head may use half of it. Above the limit,
-    /// clients are asked to retry later.
+    /// Memory limit for the heads (unflushed data) of all partitions. One head may use half of it.
+    /// Above the limit, clients are asked to retry later.
     pub head_bytes: Size,
-    /// How long flushed records stay in memory for queries that started before the flush. They are dropped earlier if
-    /// the heads use over a quarter of `head_bytes`. The affected queries then restart.
+    /// How long flushed records stay in memory for queries that started before the flush. They are
+    /// dropped earlier if the heads use over a quarter of `head_bytes`. The affected queries then
+    /// restart.
     pub grace: Time,
 }
 
@@ -233,16 +252,18 @@ pub struct Ingester {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Telemetry {
-    /// Log filter in the syntax of `tracing`, for example `info,openraft=error` or `info,bonghwa_ingester=debug`.
+    /// Log filter in the syntax of `tracing`, for example `info,openraft=error` or
+    /// `info,bonghwa_ingester=debug`.
     pub log: String,
     /// Format of the node's own log: `text` or `json`.
     pub log_format: String,
-    /// OTLP/HTTP base URL that receives this node's own logs and metrics, for example its own `http://127.0.0.1:4318`.
-    /// Empty: none are sent.
+    /// OTLP/HTTP base URL that receives this node's own logs and metrics, for example its own
+    /// `http://127.0.0.1:4318`. Empty: none are sent.
     pub otlp_endpoint: String,
     /// How often the node sends its own metrics to `telemetry.otlp_endpoint`.
     pub otlp_interval: Time,
-    /// Bearer token for `telemetry.otlp_endpoint`. Empty: no token. Hidden when the configuration is shown.
+    /// Bearer token for `telemetry.otlp_endpoint`. Empty: no token. Hidden when the configuration
+    /// is shown.
     pub otlp_token: String,
 }
 
@@ -312,7 +333,9 @@ impl Default for Distributor {
             max_attributes: options.decode.attributes.count,
             max_depth: options.decode.max_depth,
             max_line_bytes: Size(options.decode.max_line_bytes),
-            max_future: Time(std::time::Duration::from_nanos(options.decode.max_future_ns as u64)),
+            max_future: Time(std::time::Duration::from_nanos(
+                options.decode.max_future_ns as u64,
+            )),
             ha_cluster_label: options.replicas.labels.cluster.clone(),
             ha_replica_label: options.replicas.labels.replica.clone(),
             ha_failover: Time(options.replicas.failover_after),
@@ -347,13 +370,23 @@ impl Default for Telemetry {
 }
 
 impl Config {
-    /// Returns the roles to run. `all` excludes meta if `join` is set and `meta_peers` is not. The scraper runs only
-    /// with a scrape configuration.
+    /// Returns the roles to run. `all` excludes meta if `join` is set and `meta_peers` is not. The
+    /// scraper runs only with a scrape configuration.
     pub fn roles(&self) -> anyhow::Result<Roles> {
-        let roles = Roles::parse(&self.target).map_err(|message| anyhow::anyhow!("target: {message}"))?;
-        let roles = if self.scrape.is_on() { roles } else { roles.without("scraper") };
-        let elsewhere = !self.join.is_empty() && self.meta_peers.is_empty() && self.target.trim() == "all";
-        Ok(if elsewhere { roles.without("meta") } else { roles })
+        let roles =
+            Roles::parse(&self.target).map_err(|message| anyhow::anyhow!("target: {message}"))?;
+        let roles = if self.scrape.is_on() {
+            roles
+        } else {
+            roles.without("scraper")
+        };
+        let elsewhere =
+            !self.join.is_empty() && self.meta_peers.is_empty() && self.target.trim() == "all";
+        Ok(if elsewhere {
+            roles.without("meta")
+        } else {
+            roles
+        })
     }
 
     /// Returns the addresses of `join`.
@@ -378,7 +411,12 @@ impl Config {
     /// Returns the log's options.
     pub fn host_options(&self) -> HostOptions {
         let heartbeat = self.cluster.log_heartbeat.0;
-        HostOptions { heartbeat, election_min: heartbeat * 3, election_max: heartbeat * 4, ..HostOptions::default() }
+        HostOptions {
+            heartbeat,
+            election_min: heartbeat * 3,
+            election_max: heartbeat * 4,
+            ..HostOptions::default()
+        }
     }
 
     /// Meta's options with these nodes in its group.
@@ -392,14 +430,27 @@ impl Config {
             lost_after: self.cluster.lost_after.0,
             placement: Some(placement),
         };
-        MetaOptions { control, ..MetaOptions::new(members, true) }
+        MetaOptions {
+            control,
+            ..MetaOptions::new(members, true)
+        }
     }
 
     /// Returns the TLS files, or `None` if TLS is off.
     pub fn tls_files(&self) -> Option<TlsFiles> {
-        let Tls { cert, key, ca, server_name } = &self.tls;
+        let Tls {
+            cert,
+            key,
+            ca,
+            server_name,
+        } = &self.tls;
         let server_name = (!server_name.is_empty()).then(|| server_name.clone());
-        (!cert.is_empty()).then(|| TlsFiles { cert: cert.into(), key: key.into(), ca: ca.into(), server_name })
+        (!cert.is_empty()).then(|| TlsFiles {
+            cert: cert.into(),
+            key: key.into(),
+            ca: ca.into(),
+            server_name,
+        })
     }
 
     /// Returns the object store's URL, the default one filled in.
@@ -427,15 +478,26 @@ impl Config {
         options.decode.max_line_bytes = section.max_line_bytes.0;
         options.decode.max_future_ns = section.max_future.0.as_nanos() as i64;
         let retention = self.retention.retention();
-        options.max_age = MaxAge::new(move |tenant, signal| retention.longest(tenant.as_str(), signal));
+        options.max_age =
+            MaxAge::new(move |tenant, signal| retention.longest(tenant.as_str(), signal));
         options.decode.names = self.metrics.strategy().unwrap_or_default();
         options.limits = self.limits.options();
-        options.heartbeats = self.metrics.push_up.enabled.then_some(self.metrics.push_up.forget_after.0);
-        options.span_metrics = self.metrics.span_metrics.options(self.ruler_options().pack.is_some());
+        options.heartbeats = self
+            .metrics
+            .push_up
+            .enabled
+            .then_some(self.metrics.push_up.forget_after.0);
+        options.span_metrics = self
+            .metrics
+            .span_metrics
+            .options(self.ruler_options().pack.is_some());
         options.service_graph = self.metrics.service_graph.options();
         options.log_fields.clone_from(&section.promote_log_fields);
-        options.replicas =
-            ReplicaOptions::new(&section.ha_cluster_label, &section.ha_replica_label, section.ha_failover.0);
+        options.replicas = ReplicaOptions::new(
+            &section.ha_cluster_label,
+            &section.ha_replica_label,
+            section.ha_failover.0,
+        );
         options
     }
 
@@ -452,7 +514,10 @@ impl Config {
 
     /// Returns the query engine's options.
     pub fn engine_options(&self) -> EngineOptions {
-        EngineOptions { metrics: self.metrics.options(), ..self.query.options() }
+        EngineOptions {
+            metrics: self.metrics.options(),
+            ..self.query.options()
+        }
     }
 
     /// Returns the sizes and the directory of the block cache.
@@ -461,7 +526,11 @@ impl Config {
         CacheOptions {
             memory_bytes: self.query.cache_memory_bytes.0,
             disk_bytes: self.query.cache_disk_bytes.0,
-            directory: if directory.as_os_str().is_empty() { self.data_dir.join("cache") } else { directory.clone() },
+            directory: if directory.as_os_str().is_empty() {
+                self.data_dir.join("cache")
+            } else {
+                directory.clone()
+            },
         }
     }
 
@@ -474,7 +543,10 @@ impl Config {
             &mut shown.telemetry.otlp_token,
             &mut shown.ruler.heartbeat_url,
         ];
-        for secret in secrets.into_iter().chain(&mut shown.ruler.alertmanager_urls) {
+        for secret in secrets
+            .into_iter()
+            .chain(&mut shown.ruler.alertmanager_urls)
+        {
             if !secret.is_empty() {
                 *secret = "<hidden>".into();
             }
@@ -485,5 +557,9 @@ impl Config {
 
 /// Returns the parts of a list separated by commas.
 fn list(text: &str) -> Vec<String> {
-    text.split(',').map(str::trim).filter(|part| !part.is_empty()).map(str::to_owned).collect()
+    text.split(',')
+        .map(str::trim)
+        .filter(|part| !part.is_empty())
+        .map(str::to_owned)
+        .collect()
 }

@@ -1,5 +1,5 @@
-//! Placeholders for roles that are not open yet. The gRPC listener starts before the roles, because meta needs it.
-//! Until a role opens, its callers get a retryable error.
+//! Placeholders for roles that are not open yet. The gRPC listener starts before the roles, because
+//! meta needs it. Until a role opens, its callers get a retryable error.
 
 use std::sync::{Arc, OnceLock};
 
@@ -40,22 +40,37 @@ impl MetaClient for DeferredRole<dyn MetaClient> {
         self.get()?.execute(command).await
     }
 
-    async fn heartbeat(&self, node: u64, incarnation: u64) -> Result<v1::HeartbeatResponse, RpcError> {
+    async fn heartbeat(
+        &self,
+        node: u64,
+        incarnation: u64,
+    ) -> Result<v1::HeartbeatResponse, RpcError> {
         self.get()?.heartbeat(node, incarnation).await
     }
 
-    async fn watch(&self, from_version: u64) -> Result<BoxStream<'static, Result<v1::Event, RpcError>>, RpcError> {
+    async fn watch(
+        &self,
+        from_version: u64,
+    ) -> Result<BoxStream<'static, Result<v1::Event, RpcError>>, RpcError> {
         self.get()?.watch(from_version).await
     }
 }
 
 #[async_trait]
 impl IngesterClient for DeferredRole<dyn IngesterClient> {
-    async fn append(&self, partition: &str, tenant: &TenantId, batch: EncodedBatch) -> Result<u64, RpcError> {
+    async fn append(
+        &self,
+        partition: &str,
+        tenant: &TenantId,
+        batch: EncodedBatch,
+    ) -> Result<u64, RpcError> {
         self.get()?.append(partition, tenant, batch).await
     }
 
-    async fn describe_tail(&self, request: v1::DescribeTailRequest) -> Result<v1::DescribeTailResponse, RpcError> {
+    async fn describe_tail(
+        &self,
+        request: v1::DescribeTailRequest,
+    ) -> Result<v1::DescribeTailResponse, RpcError> {
         self.get()?.describe_tail(request).await
     }
 

@@ -1,9 +1,10 @@
-//! A node's identity: its name, and an incarnation number that distinguishes it from a copy of its disk.
+//! A node's identity: its name, and an incarnation number that distinguishes it from a copy of its
+//! disk.
 //!
-//! The disk stores the name from the first start, because the log's votes belong to that name. It also stores the
-//! incarnation that meta knows. Each start picks a new incarnation, writes it beside the old one, registers, and then
-//! removes the old one. A crash in between leaves both, and meta knows one of them. A copied disk holds an outdated
-//! incarnation.
+//! The disk stores the name from the first start, because the log's votes belong to that name. It
+//! also stores the incarnation that meta knows. Each start picks a new incarnation, writes it
+//! beside the old one, registers, and then removes the old one. A crash in between leaves both, and
+//! meta knows one of them. A copied disk holds an outdated incarnation.
 //!
 //! A copied or restored disk is refused. A second stateless node with the same name is not.
 
@@ -34,7 +35,12 @@ impl Identity {
     /// Returns the identity of a stateless node, which consists of its name only.
     pub fn without_disk(config: &Config) -> Self {
         let name = configured_name(config);
-        Identity { id: node_id(&name), name, incarnation: 0, previous: Vec::new() }
+        Identity {
+            id: node_id(&name),
+            name,
+            incarnation: 0,
+            previous: Vec::new(),
+        }
     }
 
     /// Reads the identity from the data directory, and stores a new incarnation there.
@@ -44,7 +50,12 @@ impl Identity {
         let name = remembered_name(config)?;
         let path = config.data_dir.join("node-incarnation");
         let previous = incarnations(&path)?;
-        let identity = Identity { id: node_id(&name), name, incarnation: seam::random() | 1, previous };
+        let identity = Identity {
+            id: node_id(&name),
+            name,
+            incarnation: seam::random() | 1,
+            previous,
+        };
         identity.write(&path, true)?;
         Ok(identity)
     }
@@ -74,22 +85,34 @@ fn incarnations(path: &Path) -> Result<Vec<u64>> {
         Err(error) => return Err(error).with_context(|| format!("reading {}", path.display())),
     };
     let parse = |line: &str| u64::from_str_radix(line, 16);
-    text.lines().map(parse).collect::<Result<_, _>>().with_context(|| format!("{} is damaged", path.display()))
+    text.lines()
+        .map(parse)
+        .collect::<Result<_, _>>()
+        .with_context(|| format!("{} is damaged", path.display()))
 }
 
 /// Returns the name of a node that starts for the first time.
 fn configured_name(config: &Config) -> String {
-    if config.node_name.is_empty() { host_name() } else { config.node_name.clone() }
+    if config.node_name.is_empty() {
+        host_name()
+    } else {
+        config.node_name.clone()
+    }
 }
 
 /// This machine's name.
 pub fn host_name() -> String {
     // This file exists on Linux. On other systems, the configuration must name each node.
     let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    if host.trim().is_empty() { "bonghwa".into() } else { host.trim().to_owned() }
+    if host.trim().is_empty() {
+        "bonghwa".into()
+    } else {
+        host.trim().to_owned()
+    }
 }
 
-/// Returns the name from the first start. The host name may have changed since, for example in a recreated container.
+/// Returns the name from the first start. The host name may have changed since, for example in a
+/// recreated container.
 fn remembered_name(config: &Config) -> Result<String> {
     let path = config.data_dir.join("node-name");
     let kept = match std::fs::read_to_string(&path) {
@@ -127,7 +150,10 @@ mod tests {
     use super::*;
 
     fn config(data_dir: &Path) -> Config {
-        Config { data_dir: data_dir.to_owned(), ..Config::default() }
+        Config {
+            data_dir: data_dir.to_owned(),
+            ..Config::default()
+        }
     }
 
     #[test]
@@ -135,20 +161,32 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("node-name");
         let first = remembered_name(&config(dir.path())).unwrap();
-        assert_eq!((std::fs::read_to_string(&path).unwrap(), !first.is_empty()), (first.clone(), true));
+        assert_eq!(
+            (std::fs::read_to_string(&path).unwrap(), !first.is_empty()),
+            (first.clone(), true)
+        );
 
         std::fs::write(&path, "other-host\n").unwrap();
         assert_eq!(remembered_name(&config(dir.path())).unwrap(), "other-host");
-        let named = Config { node_name: "third".into(), ..config(dir.path()) };
+        let named = Config {
+            node_name: "third".into(),
+            ..config(dir.path())
+        };
         let error = remembered_name(&named).unwrap_err().to_string();
-        assert!(error.contains("node_name is \"third\"") && error.contains("other-host"), "{error}");
+        assert!(
+            error.contains("node_name is \"third\"") && error.contains("other-host"),
+            "{error}"
+        );
     }
 
     #[test]
     fn an_empty_name_is_none() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("node-name"), "").unwrap();
-        let named = Config { node_name: "third".into(), ..config(dir.path()) };
+        let named = Config {
+            node_name: "third".into(),
+            ..config(dir.path())
+        };
         assert_eq!(remembered_name(&named).unwrap(), "third");
         assert_eq!(remembered_name(&config(dir.path())).unwrap(), "third");
     }
@@ -163,6 +201,9 @@ mod tests {
         let third = Identity::of_disk(&config(dir.path())).unwrap();
         assert_eq!(third.previous, [second.incarnation, first.incarnation]);
         third.registered(&config(dir.path())).unwrap();
-        assert_eq!(Identity::of_disk(&config(dir.path())).unwrap().previous, [third.incarnation]);
+        assert_eq!(
+            Identity::of_disk(&config(dir.path())).unwrap().previous,
+            [third.incarnation]
+        );
     }
 }

@@ -34,13 +34,21 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 fn main() -> ExitCode {
     let cli = cli::Cli::parse();
     // Commands read queries and rules too, so they need the same stack as the server's threads.
-    let command = std::thread::Builder::new().stack_size(bonghwa_promql::syntax::STACK_BYTES).spawn(|| cli::run(cli));
-    let join =
-        |thread: std::thread::JoinHandle<_>| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+    let command = std::thread::Builder::new()
+        .stack_size(bonghwa_promql::syntax::STACK_BYTES)
+        .spawn(|| cli::run(cli));
+    let join = |thread: std::thread::JoinHandle<_>| {
+        thread
+            .join()
+            .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    };
     match command.map_err(anyhow::Error::from).and_then(join) {
         Ok(()) => ExitCode::SUCCESS,
         // A reader such as `head` has closed the output.
-        Err(error) if error.downcast_ref().map(std::io::Error::kind) == Some(std::io::ErrorKind::BrokenPipe) => {
+        Err(error)
+            if error.downcast_ref().map(std::io::Error::kind)
+                == Some(std::io::ErrorKind::BrokenPipe) =>
+        {
             ExitCode::SUCCESS
         }
         Err(error) => {

@@ -15,7 +15,8 @@ use crate::peer::identify;
 /// How long a starting node looks for meta before it logs that it is still waiting.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Returns the age at which responses report the node's copy of the catalog as stale, for this heartbeat interval.
+/// Returns the age at which responses report the node's copy of the catalog as stale, for this
+/// heartbeat interval.
 pub fn stale_after(heartbeat: Duration) -> Duration {
     heartbeat * 3
 }
@@ -46,8 +47,14 @@ impl Member {
         }
     }
 
-    /// Registers the node, and retries until meta has a leader. Fails if another process has this identity.
-    pub async fn register(&self, meta: &dyn MetaClient, view: &ClusterView, options: &RemoteOptions) -> Result<()> {
+    /// Registers the node, and retries until meta has a leader. Fails if another process has this
+    /// identity.
+    pub async fn register(
+        &self,
+        meta: &dyn MetaClient,
+        view: &ClusterView,
+        options: &RemoteOptions,
+    ) -> Result<()> {
         self.refuse_running_twin(view, options).await?;
         let mut previous = self.identity.previous.clone();
         if previous.is_empty() {
@@ -61,29 +68,49 @@ impl Member {
                     view.wait_for_version(outcome.version, PATIENCE).await?;
                     return Ok(());
                 }
-                // Keep the first rejection. It concerns the incarnation on disk, so it is the most informative.
-                Some(Outcome::Rejection(rejection)) if refused.is_empty() => refused = rejection.message,
+                // Keep the first rejection. It concerns the incarnation on disk, so it is the most
+                // informative.
+                Some(Outcome::Rejection(rejection)) if refused.is_empty() => {
+                    refused = rejection.message
+                }
                 Some(Outcome::Rejection(_)) => {}
-                other => bail!("meta gave node {:?} another identity: {other:?}", self.identity.name),
+                other => bail!(
+                    "meta gave node {:?} another identity: {other:?}",
+                    self.identity.name
+                ),
             }
         }
         bail!("meta refused this node: {refused}");
     }
 
-    async fn try_register(&self, meta: &dyn MetaClient, previous_incarnation: u64) -> Result<v1::CommandResult> {
+    async fn try_register(
+        &self,
+        meta: &dyn MetaClient,
+        previous_incarnation: u64,
+    ) -> Result<v1::CommandResult> {
         let node = v1::Node {
             id: self.identity.id,
             name: self.identity.name.clone(),
             address: self.address.clone(),
             zone: self.zone.clone(),
-            roles: self.roles.iter().cloned().chain([bonghwa_protocol::level::as_role()]).collect(),
+            roles: self
+                .roles
+                .iter()
+                .cloned()
+                .chain([bonghwa_protocol::level::as_role()])
+                .collect(),
             state: v1::NodeState::Active.into(),
             incarnation: self.identity.incarnation,
             // Meta remembers whether the node is drained.
             drain: false,
         };
-        let register = Kind::RegisterNode(v1::RegisterNode { node: Some(node), previous_incarnation });
-        let command = v1::Command { kind: Some(register) };
+        let register = Kind::RegisterNode(v1::RegisterNode {
+            node: Some(node),
+            previous_incarnation,
+        });
+        let command = v1::Command {
+            kind: Some(register),
+        };
         loop {
             match meta.execute(command.clone()).await {
                 Ok(result) => return Ok(result),
@@ -95,10 +122,16 @@ impl Member {
         }
     }
 
-    /// A copy of a running node's disk has the newest incarnation. Only a call to the running node can detect the copy.
+    /// A copy of a running node's disk has the newest incarnation. Only a call to the running node
+    /// can detect the copy.
     async fn refuse_running_twin(&self, view: &ClusterView, options: &RemoteOptions) -> Result<()> {
         let catalog = view.current();
-        let Some(known) = catalog.node(self.identity.id).filter(|n| n.address != self.address) else { return Ok(()) };
+        let Some(known) = catalog
+            .node(self.identity.id)
+            .filter(|n| n.address != self.address)
+        else {
+            return Ok(());
+        };
         match identify(&known.address, options).await {
             Ok(twin) if twin.id == self.identity.id => bail!(
                 "node {:?} is running at {}: this data directory is a copy of its, or the name is taken; use \
@@ -121,12 +154,21 @@ impl Member {
         let mut stale = false;
         loop {
             let asked = seam::now();
-            match meta.heartbeat(self.identity.id, self.identity.incarnation).await {
-                Ok(v1::HeartbeatResponse { known: true, version }) => view.expect(version, asked),
+            match meta
+                .heartbeat(self.identity.id, self.identity.incarnation)
+                .await
+            {
+                Ok(v1::HeartbeatResponse {
+                    known: true,
+                    version,
+                }) => view.expect(version, asked),
                 // Meta removed the node while it was silent, or another process replaced it.
                 Ok(v1::HeartbeatResponse { known: false, .. }) => {
                     let again = Member {
-                        identity: Identity { previous: vec![self.identity.incarnation], ..self.identity.clone() },
+                        identity: Identity {
+                            previous: vec![self.identity.incarnation],
+                            ..self.identity.clone()
+                        },
                         ..self.clone()
                     };
                     if let Err(error) = again.register(&*meta, &view, &options).await {
@@ -139,8 +181,13 @@ impl Member {
             if stale != (age > stale_after(every)) {
                 stale = !stale;
                 match stale {
-                    true => tracing::warn!(?age, "cut off from meta: this node's copy of the catalog may be old"),
-                    false => tracing::info!("this node's copy of the catalog is as new as meta's again"),
+                    true => tracing::warn!(
+                        ?age,
+                        "cut off from meta: this node's copy of the catalog may be old"
+                    ),
+                    false => {
+                        tracing::info!("this node's copy of the catalog is as new as meta's again")
+                    }
                 }
             }
             seam::sleep(every).await;
@@ -148,15 +195,32 @@ impl Member {
     }
 }
 
-/// Asks meta to take a node off the rings until it restarts. Then waits until the node holds no partition.
-pub async fn drain(meta: &dyn MetaClient, view: &ClusterView, node: u64, patience: Duration) -> Result<(), RpcError> {
-    let drain = v1::SetNodeState { node, state: v1::NodeState::Draining.into(), from: 0 };
-    let result = meta.execute(v1::Command { kind: Some(Kind::SetNodeState(drain)) }).await?;
+/// Asks meta to take a node off the rings until it restarts. Then waits until the node holds no
+/// partition.
+pub async fn drain(
+    meta: &dyn MetaClient,
+    view: &ClusterView,
+    node: u64,
+    patience: Duration,
+) -> Result<(), RpcError> {
+    let drain = v1::SetNodeState {
+        node,
+        state: v1::NodeState::Draining.into(),
+        from: 0,
+    };
+    let result = meta
+        .execute(v1::Command {
+            kind: Some(Kind::SetNodeState(drain)),
+        })
+        .await?;
     if let Some(Outcome::Rejection(rejection)) = result.outcome {
         return Err(RpcError::invalid(rejection.message));
     }
     let drained = |catalog: &bonghwa_cluster::Catalog| {
-        catalog.version() >= result.version && catalog.all_partitions().all(|p| !p.replicas.contains(&node))
+        catalog.version() >= result.version
+            && catalog
+                .all_partitions()
+                .all(|p| !p.replicas.contains(&node))
     };
     match view.wait_for(patience, drained).await {
         Ok(_) => Ok(()),
@@ -164,8 +228,8 @@ pub async fn drain(meta: &dyn MetaClient, view: &ClusterView, node: u64, patienc
     }
 }
 
-/// Asks the other meta nodes for their names until all have answered. The names define the log's members, so every node
-/// needs them before the first vote.
+/// Asks the other meta nodes for their names until all have answered. The names define the log's
+/// members, so every node needs them before the first vote.
 pub async fn identify_peers(addresses: &[String], options: &RemoteOptions) -> Vec<(u64, String)> {
     let ask = |address: String| async move {
         let mut tries = 0u32;

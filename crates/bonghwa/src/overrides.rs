@@ -1,4 +1,5 @@
-//! Tempo's `/api/overrides`, read-only. It shows a tenant's effective settings for traces under Tempo's names.
+//! Tempo's `/api/overrides`, read-only. It shows a tenant's effective settings for traces under
+//! Tempo's names.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +23,11 @@ struct Context {
 }
 
 pub fn router(view: Arc<ClusterView>, config: &Config) -> Router {
-    let context = Context { view, limits: config.limits.clone(), distributor: config.distributor_options() };
+    let context = Context {
+        view,
+        limits: config.limits.clone(),
+        distributor: config.distributor_options(),
+    };
     let methods = get(show).fallback(refuse);
     Router::new()
         .route("/api/overrides", methods.clone())
@@ -35,8 +40,16 @@ async fn show(State(context): State<Arc<Context>>, headers: HeaderMap) -> Respon
         let message = "X-Scope-OrgID must name exactly one valid tenant, because each tenant has its own overrides\n";
         return (StatusCode::BAD_REQUEST, message).into_response();
     };
-    let Context { view, limits, distributor } = &*context;
-    let rates = view.current().tenant_limits(&tenant).copied().unwrap_or_else(|| limits.of(&tenant).1);
+    let Context {
+        view,
+        limits,
+        distributor,
+    } = &*context;
+    let rates = view
+        .current()
+        .tenant_limits(&tenant)
+        .copied()
+        .unwrap_or_else(|| limits.of(&tenant).1);
     let mut overrides = json!({
         "ingestion": {
             "max_attribute_bytes": distributor.decode.attributes.value_bytes,
@@ -45,32 +58,42 @@ async fn show(State(context): State<Arc<Context>>, headers: HeaderMap) -> Respon
         "metrics_generator": metrics_generator(distributor),
     });
     if rates.traces_rate > 0.0 {
-        let burst = if rates.traces_burst > 0.0 { rates.traces_burst } else { rates.traces_rate };
+        let burst = if rates.traces_burst > 0.0 {
+            rates.traces_burst
+        } else {
+            rates.traces_rate
+        };
         overrides["ingestion"]["rate_strategy"] = json!("local");
         overrides["ingestion"]["rate_limit_bytes"] = json!(rates.traces_rate as u64);
         overrides["ingestion"]["burst_size_bytes"] = json!(burst as u64);
     }
     // The largest value stands for "forever".
-    if let Some(nanos) = distributor.max_age.of(&tenant, Signal::Traces).filter(|nanos| *nanos < i64::MAX) {
-        overrides["compaction"] = json!({ "block_retention": go_duration(Duration::from_nanos(nanos as u64)) });
+    if let Some(nanos) = distributor
+        .max_age
+        .of(&tenant, Signal::Traces)
+        .filter(|nanos| *nanos < i64::MAX)
+    {
+        overrides["compaction"] =
+            json!({ "block_retention": go_duration(Duration::from_nanos(nanos as u64)) });
     }
     axum::Json(overrides).into_response()
 }
 
 fn metrics_generator(options: &Options) -> Value {
-    let seconds = |millis: &[u64]| Vec::from_iter(millis.iter().map(|bound| *bound as f64 / 1000.0));
+    let seconds =
+        |millis: &[u64]| Vec::from_iter(millis.iter().map(|bound| *bound as f64 / 1000.0));
     let (mut generator, mut processors) = (json!({}), Vec::new());
     if let Some(graph) = &options.service_graph {
         processors.push("service-graphs");
         generator["collection_interval"] = json!(go_duration(graph.counting.interval));
-        generator["processor"]["service_graphs"] =
-            json!({ "histogram_buckets": seconds(EDGE_BUCKET_MILLIS), "peer_attributes": graph.peer_attributes });
+        generator["processor"]["service_graphs"] = json!({ "histogram_buckets": seconds(EDGE_BUCKET_MILLIS), "peer_attributes": graph.peer_attributes });
     }
     if let Some(span_metrics) = &options.span_metrics {
         processors.push("span-metrics");
         // Tempo has one interval for both processors. If both are on, this one is shown.
         generator["collection_interval"] = json!(go_duration(span_metrics.interval));
-        generator["processor"]["span_metrics"] = json!({ "histogram_buckets": seconds(OPERATION_BUCKET_MILLIS) });
+        generator["processor"]["span_metrics"] =
+            json!({ "histogram_buckets": seconds(OPERATION_BUCKET_MILLIS) });
     }
     generator["processors"] = json!(processors);
     generator

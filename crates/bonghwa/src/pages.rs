@@ -23,8 +23,16 @@ use crate::node::Node;
 /// The node columns of `/ring` and `bonghwa ring`.
 pub const NODE_COLUMNS: &[&str] = &["name", "state", "zone", "roles", "address"];
 /// The partition columns of `/ring` and `bonghwa ring`.
-pub const PARTITION_COLUMNS: &[&str] =
-    &["partition", "state", "replicas", "leader", "watermark", "position", "head_bytes", "log_bytes"];
+pub const PARTITION_COLUMNS: &[&str] = &[
+    "partition",
+    "state",
+    "replicas",
+    "leader",
+    "watermark",
+    "position",
+    "head_bytes",
+    "log_bytes",
+];
 
 /// How long `/ring` waits for the ingesters' status.
 const STATUS: Duration = Duration::from_secs(2);
@@ -39,8 +47,14 @@ pub fn router(node: Arc<Node>, config: &Config) -> Router {
         .route("/-/ready", get(|| async { "ready\n" }))
         .route("/-/healthy", get(|| async { "ok\n" }))
         .route("/metrics", get(metrics))
-        .route("/config", get(move || async move { ([(header::CONTENT_TYPE, "text/yaml")], yaml) }))
-        .route("/version", get(|| async { axum::Json(json!({ "version": env!("CARGO_PKG_VERSION") })) }))
+        .route(
+            "/config",
+            get(move || async move { ([(header::CONTENT_TYPE, "text/yaml")], yaml) }),
+        )
+        .route(
+            "/version",
+            get(|| async { axum::Json(json!({ "version": env!("CARGO_PKG_VERSION") })) }),
+        )
         .route("/ring", get(ring))
         .route("/admin/flush", post(flush))
         .route("/admin/nodes/{name}/drain", post(drain).delete(undrain))
@@ -51,13 +65,21 @@ pub fn router(node: Arc<Node>, config: &Config) -> Router {
 async fn flush(State(node): State<Arc<Node>>) -> Response {
     match node.ingesters.flush().await {
         Ok(blocks) => axum::Json(json!({ "status": "success", "blocks": blocks })).into_response(),
-        Err(error) => failure(StatusCode::SERVICE_UNAVAILABLE, error.kind.as_str(), &error.to_string()),
+        Err(error) => failure(
+            StatusCode::SERVICE_UNAVAILABLE,
+            error.kind.as_str(),
+            &error.to_string(),
+        ),
     }
 }
 
 /// Builds an error response.
 pub fn failure(status: StatusCode, kind: &str, error: &str) -> Response {
-    (status, axum::Json(json!({ "status": "error", "errorType": kind, "error": error }))).into_response()
+    (
+        status,
+        axum::Json(json!({ "status": "error", "errorType": kind, "error": error })),
+    )
+        .into_response()
 }
 
 /// How a node is drained.
@@ -69,9 +91,15 @@ struct Drain {
 }
 
 /// Takes a node off the rings, and responds at once. `/ring` shows the progress.
-async fn drain(State(node): State<Arc<Node>>, Path(name): Path<String>, Query(drain): Query<Drain>) -> Response {
+async fn drain(
+    State(node): State<Arc<Node>>,
+    Path(name): Path<String>,
+    Query(drain): Query<Drain>,
+) -> Response {
     let catalog = node.view.current();
-    let Some(target) = catalog.node_named(&name) else { return no_node(&name) };
+    let Some(target) = catalog.node_named(&name) else {
+        return no_node(&name);
+    };
     if let Some(message) = cannot_leave(&catalog, target) {
         return failure(StatusCode::CONFLICT, "conflict", &message);
     }
@@ -81,7 +109,10 @@ async fn drain(State(node): State<Arc<Node>>, Path(name): Path<String>, Query(dr
             state: NodeState::Draining.into(),
             from: NodeState::Unspecified.into(),
         }),
-        false => Kind::SetNodeDrain(v1::SetNodeDrain { node: target.id, drain: true }),
+        false => Kind::SetNodeDrain(v1::SetNodeDrain {
+            node: target.id,
+            drain: true,
+        }),
     };
     set_state(&node, &name, kind).await
 }
@@ -89,8 +120,18 @@ async fn drain(State(node): State<Arc<Node>>, Path(name): Path<String>, Query(dr
 /// Takes a node back onto the rings.
 async fn undrain(State(node): State<Arc<Node>>, Path(name): Path<String>) -> Response {
     let catalog = node.view.current();
-    let Some(target) = catalog.node_named(&name) else { return no_node(&name) };
-    set_state(&node, &name, Kind::SetNodeDrain(v1::SetNodeDrain { node: target.id, drain: false })).await
+    let Some(target) = catalog.node_named(&name) else {
+        return no_node(&name);
+    };
+    set_state(
+        &node,
+        &name,
+        Kind::SetNodeDrain(v1::SetNodeDrain {
+            node: target.id,
+            drain: false,
+        }),
+    )
+    .await
 }
 
 fn no_node(name: &str) -> Response {
@@ -102,24 +143,39 @@ fn no_node(name: &str) -> Response {
 async fn set_state(node: &Node, name: &str, kind: Kind) -> Response {
     let result = node.meta.execute(v1::Command { kind: Some(kind) }).await;
     match result.map(|result| result.outcome) {
-        Ok(Some(Outcome::Rejection(rejection))) => failure(StatusCode::CONFLICT, "conflict", &rejection.message),
+        Ok(Some(Outcome::Rejection(rejection))) => {
+            failure(StatusCode::CONFLICT, "conflict", &rejection.message)
+        }
         Ok(Some(Outcome::Node(changed))) => {
             let state = node_state(changed.effective_state());
             axum::Json(json!({ "status": "success", "node": name, "state": state })).into_response()
         }
-        Ok(_) => failure(StatusCode::INTERNAL_SERVER_ERROR, "internal", "meta's answer names no node"),
-        Err(RpcError { kind: RpcErrorKind::Invalid, message }) => failure(StatusCode::BAD_REQUEST, "invalid", &message),
-        Err(error) => failure(StatusCode::SERVICE_UNAVAILABLE, error.kind.as_str(), &error.to_string()),
+        Ok(_) => failure(
+            StatusCode::INTERNAL_SERVER_ERROR,
+            "internal",
+            "meta's answer names no node",
+        ),
+        Err(RpcError {
+            kind: RpcErrorKind::Invalid,
+            message,
+        }) => failure(StatusCode::BAD_REQUEST, "invalid", &message),
+        Err(error) => failure(
+            StatusCode::SERVICE_UNAVAILABLE,
+            error.kind.as_str(),
+            &error.to_string(),
+        ),
     }
 }
 
 /// A partition needs as many ingesters as it has replicas.
 fn cannot_leave(catalog: &Catalog, leaving: &v1::Node) -> Option<String> {
-    let keeps = catalog.all_partitions().filter(|p| p.replicas.contains(&leaving.id));
+    let keeps = catalog
+        .all_partitions()
+        .filter(|p| p.replicas.contains(&leaving.id));
     let replicas = keeps.map(|p| p.replicas.len()).max()?;
-    let stay = catalog
-        .nodes()
-        .filter(|n| n.id != leaving.id && n.has_role("ingester") && n.effective_state() == NodeState::Active);
+    let stay = catalog.nodes().filter(|n| {
+        n.id != leaving.id && n.has_role("ingester") && n.effective_state() == NodeState::Active
+    });
     let left = stay.count();
     (left < replicas).then(|| {
         format!(
@@ -149,7 +205,11 @@ async fn ring(State(node): State<Arc<Node>>, headers: HeaderMap) -> Response {
         })
         .collect();
     let blocks = catalog.block_count();
-    if headers.get(header::ACCEPT).and_then(|a| a.to_str().ok()).is_some_and(|a| a.contains("text/html")) {
+    if headers
+        .get(header::ACCEPT)
+        .and_then(|a| a.to_str().ok())
+        .is_some_and(|a| a.contains("text/html"))
+    {
         return Html(page(catalog.version(), blocks, &nodes, &partitions)).into_response();
     }
     axum::Json(json!({ "version": catalog.version(), "blocks": blocks, "nodes": nodes, "partitions": partitions }))
@@ -160,9 +220,16 @@ async fn ring(State(node): State<Arc<Node>>, headers: HeaderMap) -> Response {
 async fn partitions(node: &Node, catalog: &Catalog) -> Vec<Value> {
     let said = seam::timeout(STATUS, node.ingesters.status()).await;
     let said = said.ok().and_then(Result::ok).unwrap_or_default();
-    let leaders: BTreeMap<&str, &v1::PartitionStatus> =
-        said.iter().filter(|s| s.leads).map(|s| (s.partition.as_str(), s)).collect();
-    let name = |id: u64| catalog.node(id).map_or_else(|| format!("{id:x}"), |n| n.name.clone());
+    let leaders: BTreeMap<&str, &v1::PartitionStatus> = said
+        .iter()
+        .filter(|s| s.leads)
+        .map(|s| (s.partition.as_str(), s))
+        .collect();
+    let name = |id: u64| {
+        catalog
+            .node(id)
+            .map_or_else(|| format!("{id:x}"), |n| n.name.clone())
+    };
     let row = |partition: &Arc<v1::Partition>| {
         let leader = leaders.get(partition.name.as_str());
         json!({
@@ -176,7 +243,11 @@ async fn partitions(node: &Node, catalog: &Catalog) -> Vec<Value> {
             "log_bytes": leader.map(|s| s.log_bytes),
         })
     };
-    Signal::ALL.into_iter().flat_map(|signal| catalog.partitions(signal)).map(row).collect()
+    Signal::ALL
+        .into_iter()
+        .flat_map(|signal| catalog.partitions(signal))
+        .map(row)
+        .collect()
 }
 
 fn partition_state(state: v1::PartitionState) -> &'static str {
@@ -211,18 +282,26 @@ fn page(version: u64, blocks: usize, nodes: &[Value], partitions: &[Value]) -> S
 fn table(rows: &[Value], columns: &[&str]) -> String {
     let cell = |value: &Value| match value {
         Value::String(text) => text.clone(),
-        Value::Array(items) => {
-            items.iter().map(|i| i.as_str().unwrap_or("?").to_owned()).collect::<Vec<_>>().join(", ")
-        }
+        Value::Array(items) => items
+            .iter()
+            .map(|i| i.as_str().unwrap_or("?").to_owned())
+            .collect::<Vec<_>>()
+            .join(", "),
         Value::Null => String::new(),
         other => other.to_string(),
     };
     let escape = |text: String| text.replace('&', "&amp;").replace('<', "&lt;");
-    let head: String = columns.iter().map(|c| format!("<th>{}</th>", c.replace('_', " "))).collect();
+    let head: String = columns
+        .iter()
+        .map(|c| format!("<th>{}</th>", c.replace('_', " ")))
+        .collect();
     let body: String = rows
         .iter()
         .map(|row| {
-            let cells: String = columns.iter().map(|c| format!("<td>{}</td>", escape(cell(&row[*c])))).collect();
+            let cells: String = columns
+                .iter()
+                .map(|c| format!("<td>{}</td>", escape(cell(&row[*c]))))
+                .collect();
             format!("<tr>{cells}</tr>")
         })
         .collect();

@@ -21,7 +21,10 @@ use crate::pages::failure;
 pub fn router(node: Arc<Node>, config: &Config) -> Router {
     let yaml = config.to_yaml();
     let flags = flags(&yaml);
-    let retention = flags.get("retention.default.metrics").cloned().unwrap_or_default();
+    let retention = flags
+        .get("retention.default.metrics")
+        .cloned()
+        .unwrap_or_default();
     let (shown, flags) = (success(json!({ "yaml": yaml })), success(json!(flags)));
     let started = rfc3339(seam::unix_nanos());
     let info = move || runtime(&started, &retention);
@@ -32,7 +35,10 @@ pub fn router(node: Arc<Node>, config: &Config) -> Router {
         router = router
             .route(&path("status/config"), get(|| async { Json(shown) }))
             .route(&path("status/flags"), get(|| async { Json(flags) }))
-            .route(&path("status/runtimeinfo"), get(|| async move { Json(success(info())) }))
+            .route(
+                &path("status/runtimeinfo"),
+                get(|| async move { Json(success(info())) }),
+            )
             .route(&path("admin/tsdb/clean_tombstones"), post(clean).put(clean))
             .route(&path("admin/tsdb/snapshot"), post(snapshot).put(snapshot));
     }
@@ -43,13 +49,18 @@ fn success(data: Value) -> Value {
     json!({ "status": "success", "data": data })
 }
 
-/// Flattens the configuration into flags, each named by its full key path. The input YAML already hides secrets.
+/// Flattens the configuration into flags, each named by its full key path. The input YAML already
+/// hides secrets.
 fn flags(yaml: &str) -> BTreeMap<String, String> {
     fn add(flags: &mut BTreeMap<String, String>, path: &str, value: &Value) {
         match value {
             Value::Object(section) => {
                 for (key, value) in section {
-                    let path = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };
+                    let path = if path.is_empty() {
+                        key.clone()
+                    } else {
+                        format!("{path}.{key}")
+                    };
                     add(flags, &path, value);
                 }
             }
@@ -67,7 +78,9 @@ fn flags(yaml: &str) -> BTreeMap<String, String> {
 /// Returns the fields of Prometheus' runtime information that apply to this process.
 fn runtime(started: &str, retention: &str) -> Value {
     let metrics = tokio::runtime::Handle::current().metrics();
-    let directory = std::env::current_dir().map(|path| path.display().to_string()).unwrap_or_default();
+    let directory = std::env::current_dir()
+        .map(|path| path.display().to_string())
+        .unwrap_or_default();
     json!({
         "startTime": started,
         "CWD": directory,

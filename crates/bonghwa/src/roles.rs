@@ -30,18 +30,28 @@ impl Roles {
     /// Reads a `--target`: `all`, or roles separated by commas.
     pub fn parse(target: &str) -> Result<Roles, String> {
         let (all, mut roles) = (ROLES.map(|(name, _)| name), Vec::new());
-        for name in target.split(',').map(str::trim).filter(|name| !name.is_empty()) {
+        for name in target
+            .split(',')
+            .map(str::trim)
+            .filter(|name| !name.is_empty())
+        {
             match all.iter().find(|role| **role == name) {
                 Some(role) if !roles.contains(role) => roles.push(*role),
                 Some(_) => {}
                 None if name == "all" => return Ok(Roles(all.to_vec())),
                 None => {
-                    return Err(format!("{name:?} is no role: name `all`, or some of {}", all.join(", ")));
+                    return Err(format!(
+                        "{name:?} is no role: name `all`, or some of {}",
+                        all.join(", ")
+                    ));
                 }
             }
         }
         if roles.is_empty() {
-            return Err(format!("{target:?} names no role: name `all`, or some of {}", all.join(", ")));
+            return Err(format!(
+                "{target:?} names no role: name `all`, or some of {}",
+                all.join(", ")
+            ));
         }
         Ok(Roles(roles))
     }
@@ -59,7 +69,9 @@ impl Roles {
 
     /// Returns whether any of the roles needs this part.
     pub fn need(&self, need: Need) -> bool {
-        ROLES.iter().any(|(role, needs)| self.has(role) && needs.contains(&need))
+        ROLES
+            .iter()
+            .any(|(role, needs)| self.has(role) && needs.contains(&need))
     }
 
     /// Returns the names of the roles.
@@ -74,10 +86,21 @@ mod tests {
 
     #[test]
     fn targets() {
-        assert_eq!(Roles::parse("all").unwrap().names(), ROLES.map(|(name, _)| name));
-        assert_eq!(Roles::parse("querier, distributor,querier").unwrap().names(), ["querier", "distributor"]);
+        assert_eq!(
+            Roles::parse("all").unwrap().names(),
+            ROLES.map(|(name, _)| name)
+        );
+        assert_eq!(
+            Roles::parse("querier, distributor,querier")
+                .unwrap()
+                .names(),
+            ["querier", "distributor"]
+        );
         assert!(!Roles::parse("distributor").unwrap().need(Need::Log));
-        for (target, said) in [("", "names no role"), ("ingestor", "\"ingestor\" is no role")] {
+        for (target, said) in [
+            ("", "names no role"),
+            ("ingestor", "\"ingestor\" is no role"),
+        ] {
             assert!(Roles::parse(target).unwrap_err().contains(said), "{target}");
         }
     }

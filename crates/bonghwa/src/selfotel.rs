@@ -12,8 +12,8 @@ use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, InstrumentationScope, KeyValue};
 use opentelemetry_proto::tonic::logs::v1::{LogRecord, ResourceLogs, ScopeLogs};
 use opentelemetry_proto::tonic::metrics::v1::{
-    Gauge, Histogram, HistogramDataPoint, Metric, NumberDataPoint, ResourceMetrics, ScopeMetrics, Sum, metric,
-    number_data_point,
+    Gauge, Histogram, HistogramDataPoint, Metric, NumberDataPoint, ResourceMetrics, ScopeMetrics,
+    Sum, metric, number_data_point,
 };
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use prometheus::proto::{MetricFamily, MetricType};
@@ -46,13 +46,19 @@ struct Sender {
 
 /// Starts logging; sending begins with [`SelfTelemetry::begin`].
 pub fn start(options: &config::Telemetry) -> Result<SelfTelemetry> {
-    let filter =
-        EnvFilter::try_new(&options.log).with_context(|| format!("telemetry.log: {:?} is no filter", options.log))?;
+    let filter = EnvFilter::try_new(&options.log)
+        .with_context(|| format!("telemetry.log: {:?} is no filter", options.log))?;
     // Only this log target shows why tonic refused a client's certificate.
     let filter = filter.add_directive("tonic::transport::server::io_stream=debug".parse()?);
-    let stderr =
-        fmt::layer().with_writer(std::io::stderr).with_ansi(std::io::stderr().is_terminal()).with_target(false);
-    let stderr = if options.log_format == "json" { stderr.json().boxed() } else { stderr.boxed() };
+    let stderr = fmt::layer()
+        .with_writer(std::io::stderr)
+        .with_ansi(std::io::stderr().is_terminal())
+        .with_target(false);
+    let stderr = if options.log_format == "json" {
+        stderr.json().boxed()
+    } else {
+        stderr.boxed()
+    };
     let (sender, capture) = if options.otlp_endpoint.is_empty() {
         (None, None)
     } else {
@@ -65,8 +71,16 @@ pub fn start(options: &config::Telemetry) -> Result<SelfTelemetry> {
         };
         (Some(sender), Some(Capture { queue }))
     };
-    tracing_subscriber::registry().with(filter).with(stderr).with(capture).init();
-    Ok(SelfTelemetry { sender, task: std::sync::Mutex::default(), stop: tokio::sync::watch::Sender::new(false) })
+    tracing_subscriber::registry()
+        .with(filter)
+        .with(stderr)
+        .with(capture)
+        .init();
+    Ok(SelfTelemetry {
+        sender,
+        task: std::sync::Mutex::default(),
+        stop: tokio::sync::watch::Sender::new(false),
+    })
 }
 
 impl SelfTelemetry {
@@ -76,7 +90,13 @@ impl SelfTelemetry {
         let records = sender.records.lock().ok().and_then(|mut r| r.take());
         let Some(records) = records else { return };
         let (endpoint, token) = (sender.endpoint.clone(), sender.token.clone());
-        let task = seam::spawn(send_loop(endpoint, token, sender.interval, records, self.stop.subscribe()));
+        let task = seam::spawn(send_loop(
+            endpoint,
+            token,
+            sender.interval,
+            records,
+            self.stop.subscribe(),
+        ));
         if let Ok(mut slot) = self.task.lock() {
             *slot = Some(task);
         }
@@ -87,7 +107,9 @@ impl SelfTelemetry {
         self.stop.send_replace(true);
         let task = self.task.lock().ok().and_then(|mut t| t.take());
         if let Some(task) = task
-            && seam::timeout(Duration::from_secs(2), task.join()).await.is_err()
+            && seam::timeout(Duration::from_secs(2), task.join())
+                .await
+                .is_err()
         {
             tracing::debug!("own telemetry was not sent in time");
         }
@@ -114,57 +136,115 @@ async fn send_loop(
         }
         let now = seam::unix_nanos() as u64;
         let metrics = metrics_request(&prometheus::gather(), now);
-        post(&client, &format!("{endpoint}/v1/metrics"), &token, metrics.encode_to_vec()).await;
+        post(
+            &client,
+            &format!("{endpoint}/v1/metrics"),
+            &token,
+            metrics.encode_to_vec(),
+        )
+        .await;
         if !batch.is_empty() {
-            post(&client, &format!("{endpoint}/v1/logs"), &token, logs_request(batch).encode_to_vec()).await;
+            post(
+                &client,
+                &format!("{endpoint}/v1/logs"),
+                &token,
+                logs_request(batch).encode_to_vec(),
+            )
+            .await;
         }
     }
 }
 
 async fn post(client: &reqwest::Client, url: &str, token: &str, body: Vec<u8>) {
-    let request = client.post(url).header("content-type", "application/x-protobuf").timeout(Duration::from_secs(5));
-    let request = if token.is_empty() { request } else { request.bearer_auth(token) };
+    let request = client
+        .post(url)
+        .header("content-type", "application/x-protobuf")
+        .timeout(Duration::from_secs(5));
+    let request = if token.is_empty() {
+        request
+    } else {
+        request.bearer_auth(token)
+    };
     match request.body(body).send().await {
         Ok(response) if response.status().is_success() => {}
-        // Log at debug level. A warning would be exported too, fail again, and cause another warning.
-        Ok(response) => tracing::debug!(url, status = %response.status(), "own telemetry was refused"),
+        // Log at debug level. A warning would be exported too, fail again, and cause another
+        // warning.
+        Ok(response) => {
+            tracing::debug!(url, status = %response.status(), "own telemetry was refused")
+        }
         Err(error) => tracing::debug!(url, %error, "own telemetry was not sent"),
     }
 }
 
 fn text_attribute(key: &str, value: &str) -> KeyValue {
-    let value = Some(AnyValue { value: Some(Any::StringValue(value.to_owned())) });
-    KeyValue { key: key.to_owned(), value, ..KeyValue::default() }
+    let value = Some(AnyValue {
+        value: Some(Any::StringValue(value.to_owned())),
+    });
+    KeyValue {
+        key: key.to_owned(),
+        value,
+        ..KeyValue::default()
+    }
 }
 
 fn resource() -> Option<Resource> {
-    let attributes =
-        vec![text_attribute("service.name", "bonghwa"), text_attribute("service.version", env!("CARGO_PKG_VERSION"))];
-    Some(Resource { attributes, ..Resource::default() })
+    let attributes = vec![
+        text_attribute("service.name", "bonghwa"),
+        text_attribute("service.version", env!("CARGO_PKG_VERSION")),
+    ];
+    Some(Resource {
+        attributes,
+        ..Resource::default()
+    })
 }
 
 fn scope() -> Option<InstrumentationScope> {
-    Some(InstrumentationScope { name: "bonghwa".into(), ..InstrumentationScope::default() })
+    Some(InstrumentationScope {
+        name: "bonghwa".into(),
+        ..InstrumentationScope::default()
+    })
 }
 
 fn logs_request(log_records: Vec<LogRecord>) -> ExportLogsServiceRequest {
-    let scope_logs = vec![ScopeLogs { scope: scope(), log_records, schema_url: String::new() }];
+    let scope_logs = vec![ScopeLogs {
+        scope: scope(),
+        log_records,
+        schema_url: String::new(),
+    }];
     ExportLogsServiceRequest {
-        resource_logs: vec![ResourceLogs { resource: resource(), scope_logs, schema_url: String::new() }],
+        resource_logs: vec![ResourceLogs {
+            resource: resource(),
+            scope_logs,
+            schema_url: String::new(),
+        }],
     }
 }
 
 fn metrics_request(families: &[MetricFamily], now: u64) -> ExportMetricsServiceRequest {
-    let metrics = families.iter().filter_map(|family| metric(family, now)).collect();
-    let scope_metrics = vec![ScopeMetrics { scope: scope(), metrics, schema_url: String::new() }];
+    let metrics = families
+        .iter()
+        .filter_map(|family| metric(family, now))
+        .collect();
+    let scope_metrics = vec![ScopeMetrics {
+        scope: scope(),
+        metrics,
+        schema_url: String::new(),
+    }];
     ExportMetricsServiceRequest {
-        resource_metrics: vec![ResourceMetrics { resource: resource(), scope_metrics, schema_url: String::new() }],
+        resource_metrics: vec![ResourceMetrics {
+            resource: resource(),
+            scope_metrics,
+            schema_url: String::new(),
+        }],
     }
 }
 
 fn metric(family: &MetricFamily, now: u64) -> Option<Metric> {
     let attributes = |m: &prometheus::proto::Metric| {
-        m.get_label().iter().map(|label| text_attribute(label.name(), label.value())).collect::<Vec<_>>()
+        m.get_label()
+            .iter()
+            .map(|label| text_attribute(label.name(), label.value()))
+            .collect::<Vec<_>>()
     };
     let number = |m: &prometheus::proto::Metric, value: f64| NumberDataPoint {
         attributes: attributes(m),
@@ -175,15 +255,21 @@ fn metric(family: &MetricFamily, now: u64) -> Option<Metric> {
     let points = family.get_metric().iter();
     let data = match family.get_field_type() {
         MetricType::COUNTER => metric::Data::Sum(Sum {
-            data_points: points.map(|m| number(m, m.get_counter().get_value())).collect(),
+            data_points: points
+                .map(|m| number(m, m.get_counter().get_value()))
+                .collect(),
             aggregation_temporality: CUMULATIVE,
             is_monotonic: true,
         }),
-        MetricType::GAUGE => {
-            metric::Data::Gauge(Gauge { data_points: points.map(|m| number(m, m.get_gauge().get_value())).collect() })
-        }
+        MetricType::GAUGE => metric::Data::Gauge(Gauge {
+            data_points: points
+                .map(|m| number(m, m.get_gauge().get_value()))
+                .collect(),
+        }),
         MetricType::HISTOGRAM => metric::Data::Histogram(Histogram {
-            data_points: points.map(|m| histogram_point(m, attributes(m), now)).collect(),
+            data_points: points
+                .map(|m| histogram_point(m, attributes(m), now))
+                .collect(),
             aggregation_temporality: CUMULATIVE,
         }),
         // Bonghwa registers no metrics of other types.
@@ -197,10 +283,22 @@ fn metric(family: &MetricFamily, now: u64) -> Option<Metric> {
     })
 }
 
-fn histogram_point(m: &prometheus::proto::Metric, attributes: Vec<KeyValue>, now: u64) -> HistogramDataPoint {
+fn histogram_point(
+    m: &prometheus::proto::Metric,
+    attributes: Vec<KeyValue>,
+    now: u64,
+) -> HistogramDataPoint {
     let histogram = m.get_histogram();
-    let finite = || histogram.get_bucket().iter().filter(|b| b.upper_bound().is_finite());
-    let cumulative: Vec<u64> = finite().map(|b| b.cumulative_count()).chain([histogram.get_sample_count()]).collect();
+    let finite = || {
+        histogram
+            .get_bucket()
+            .iter()
+            .filter(|b| b.upper_bound().is_finite())
+    };
+    let cumulative: Vec<u64> = finite()
+        .map(|b| b.cumulative_count())
+        .chain([histogram.get_sample_count()])
+        .collect();
     let below = std::iter::once(0).chain(cumulative.iter().copied());
     HistogramDataPoint {
         attributes,
@@ -208,7 +306,11 @@ fn histogram_point(m: &prometheus::proto::Metric, attributes: Vec<KeyValue>, now
         count: histogram.get_sample_count(),
         sum: Some(histogram.get_sample_sum()),
         explicit_bounds: finite().map(|b| b.upper_bound()).collect(),
-        bucket_counts: cumulative.iter().zip(below).map(|(upto, below)| upto - below).collect(),
+        bucket_counts: cumulative
+            .iter()
+            .zip(below)
+            .map(|(upto, below)| upto - below)
+            .collect(),
         ..HistogramDataPoint::default()
     }
 }
@@ -227,7 +329,9 @@ mod process_metrics {
 
     use std::sync::LazyLock;
 
-    use prometheus::{Gauge, IntGauge, IntGaugeVec, register_gauge, register_int_gauge, register_int_gauge_vec};
+    use prometheus::{
+        Gauge, IntGauge, IntGaugeVec, register_gauge, register_int_gauge, register_int_gauge_vec,
+    };
 
     use crate::node::Node;
 
@@ -241,8 +345,13 @@ mod process_metrics {
 
     static GAUGES: LazyLock<Option<Gauges>> = LazyLock::new(|| {
         Some(Gauges {
-            allocated: register_int_gauge!("bonghwa_memory_allocated_bytes", "Bytes allocated by the process").ok()?,
-            resident: register_int_gauge!("process_resident_memory_bytes", "Resident memory").ok()?,
+            allocated: register_int_gauge!(
+                "bonghwa_memory_allocated_bytes",
+                "Bytes allocated by the process"
+            )
+            .ok()?,
+            resident: register_int_gauge!("process_resident_memory_bytes", "Resident memory")
+                .ok()?,
             blocks: register_int_gauge!("bonghwa_catalog_blocks", "Blocks in the catalog").ok()?,
             catalog_age: register_gauge!(
                 "bonghwa_catalog_age_seconds",
@@ -259,19 +368,34 @@ mod process_metrics {
     });
 
     pub(super) fn update(node: &Node) {
-        let Some(gauges) = GAUGES.as_ref() else { return };
+        let Some(gauges) = GAUGES.as_ref() else {
+            return;
+        };
         if tikv_jemalloc_ctl::epoch::advance().is_ok() {
-            gauges.allocated.set(tikv_jemalloc_ctl::stats::allocated::read().unwrap_or(0) as i64);
+            gauges
+                .allocated
+                .set(tikv_jemalloc_ctl::stats::allocated::read().unwrap_or(0) as i64);
         }
         // Second field of statm: resident pages, of 4 KiB on every platform this runs on.
         let statm = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
-        let pages: i64 = statm.split(' ').nth(1).and_then(|p| p.parse().ok()).unwrap_or(0);
+        let pages: i64 = statm
+            .split(' ')
+            .nth(1)
+            .and_then(|p| p.parse().ok())
+            .unwrap_or(0);
         gauges.resident.set(pages * 4096);
         gauges.catalog_age.set(node.view.age().as_secs_f64());
         gauges.blocks.set(node.view.current().block_count() as i64);
-        for status in node.ingester.iter().flat_map(|ingester| ingester.partitions()) {
+        for status in node
+            .ingester
+            .iter()
+            .flat_map(|ingester| ingester.partitions())
+        {
             let lag = status.position.saturating_sub(status.watermark);
-            gauges.lag.with_label_values(&[&status.partition]).set(lag as i64);
+            gauges
+                .lag
+                .with_label_values(&[&status.partition])
+                .set(lag as i64);
         }
     }
 }
@@ -290,14 +414,18 @@ impl<S: tracing::Subscriber> Layer<S> for Capture {
             tracing::Level::DEBUG => (5, "DEBUG"),
             tracing::Level::TRACE => (1, "TRACE"),
         };
-        let mut fields =
-            Fields { body: String::new(), attributes: vec![text_attribute("target", event.metadata().target())] };
+        let mut fields = Fields {
+            body: String::new(),
+            attributes: vec![text_attribute("target", event.metadata().target())],
+        };
         event.record(&mut fields);
         let record = LogRecord {
             time_unix_nano: seam::unix_nanos() as u64,
             severity_number: number,
             severity_text: name.into(),
-            body: Some(AnyValue { value: Some(Any::StringValue(fields.body)) }),
+            body: Some(AnyValue {
+                value: Some(Any::StringValue(fields.body)),
+            }),
             attributes: fields.attributes,
             ..LogRecord::default()
         };
@@ -326,8 +454,14 @@ impl tracing::field::Visit for Fields {
     }
 
     fn record_i64(&mut self, field: &tracing::field::Field, value: i64) {
-        let value = Some(AnyValue { value: Some(Any::IntValue(value)) });
-        self.attributes.push(KeyValue { key: field.name().into(), value, ..KeyValue::default() });
+        let value = Some(AnyValue {
+            value: Some(Any::IntValue(value)),
+        });
+        self.attributes.push(KeyValue {
+            key: field.name().into(),
+            value,
+            ..KeyValue::default()
+        });
     }
 
     fn record_u64(&mut self, field: &tracing::field::Field, value: u64) {

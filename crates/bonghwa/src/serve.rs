@@ -1,8 +1,8 @@
-//! `bonghwa serve`. It binds the listeners first, so that a port conflict shows at once. Then it opens the roles and
-//! serves until a signal arrives.
+//! `bonghwa serve`. It binds the listeners first, so that a port conflict shows at once. Then it
+//! opens the roles and serves until a signal arrives.
 //!
-//! A log that fails for good ends the process. It could not acknowledge writes any more, and a restart replays the
-//! disk.
+//! A log that fails for good ends the process. It could not acknowledge writes any more, and a
+//! restart replays the disk.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
@@ -45,7 +45,10 @@ pub async fn serve(config: Config) -> Result<()> {
     let roles = config.roles()?;
     let (remote, tls) = node::remote_options(&config)?;
     let gate = Gate::open(&config.auth, config.tenancy)?;
-    let others_reach = !config.grpc_listen.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_loopback());
+    let others_reach = !config
+        .grpc_listen
+        .parse::<SocketAddr>()
+        .is_ok_and(|address| address.ip().is_loopback());
     if config.auth.enabled && tls.is_none() && others_reach {
         tracing::warn!(
             "auth is on, but anybody who reaches grpc_listen, {}, is taken for a node of the cluster: set tls.cert, \
@@ -58,7 +61,11 @@ pub async fn serve(config: Config) -> Result<()> {
     let (hang_up, hung_up) = watch::channel(false);
     let http = bind("http", &config.http_listen).await?;
     let grpc = bind("grpc", &config.grpc_listen).await?;
-    let linked = if config.pages_listen.is_empty() { None } else { Some(bind("pages", &config.pages_listen).await?) };
+    let linked = if config.pages_listen.is_empty() {
+        None
+    } else {
+        Some(bind("pages", &config.pages_listen).await?)
+    };
     let otlp = match roles.has("distributor") {
         true => Some((
             bind("otlp_grpc", &config.otlp_grpc_listen).await?,
@@ -74,7 +81,12 @@ pub async fn serve(config: Config) -> Result<()> {
 
     let identity = node::identity(&config, &roles)?;
     let address = advertised(&config, grpc.local_addr()?);
-    let member = Member { identity, address, zone: config.zone.clone(), roles: roles.names() };
+    let member = Member {
+        identity,
+        address,
+        zone: config.zone.clone(),
+        roles: roles.names(),
+    };
     tracing::info!(
         version = env!("CARGO_PKG_VERSION"), node = member.identity.name, roles = member.roles.join(","),
         advertise = member.address, data_dir = %config.data_dir.display(), object_store = config.object_store_url(),
@@ -85,7 +97,10 @@ pub async fn serve(config: Config) -> Result<()> {
     let internal = tonic::service::Routes::new(MetaServer::service(doors.meta.clone()))
         .add_service(IngesterServer::service(doors.ingester.clone()))
         .add_service(GraphServer::service(doors.graph.clone()))
-        .add_service(PeerService::service(member.introduction(), doors.host.clone()));
+        .add_service(PeerService::service(
+            member.introduction(),
+            doors.host.clone(),
+        ));
     let internal = doors.worker.add_to(internal);
     let peers = listen_grpc(grpc, internal, tls, hung_up)?;
 
@@ -122,7 +137,10 @@ pub async fn serve(config: Config) -> Result<()> {
         }));
     }
     if let Some(compactor) = &node.compactor {
-        router = router.merge(bonghwa_compactor::router(compactor.clone(), node.ingesters.clone()));
+        router = router.merge(bonghwa_compactor::router(
+            compactor.clone(),
+            node.ingesters.clone(),
+        ));
     }
     router = router.merge(match &node.scraper {
         Some(scraper) => bonghwa_scraper::router(scraper.clone()),
@@ -137,31 +155,48 @@ pub async fn serve(config: Config) -> Result<()> {
     });
     router = router.merge(bonghwa_ruler::router(alarms.clone()));
     if let Some(listener) = linked {
-        servers.push(public.listen("pages", listener, bonghwa_ruler::linked_pages(alarms), None)?);
+        servers.push(public.listen(
+            "pages",
+            listener,
+            bonghwa_ruler::linked_pages(alarms),
+            None,
+        )?);
     }
     if let Some(data) = &node.data {
         gate.follow(data.tenants.clone());
     }
     if let (Some(receiver), Some((grpc, http))) = (&node.receiver, otlp) {
-        let router = gate.guard(bonghwa_distributor::grpc::router(receiver.clone()), Speaks::Grpc);
+        let router = gate.guard(
+            bonghwa_distributor::grpc::router(receiver.clone()),
+            Speaks::Grpc,
+        );
         let max_age = Some(config.distributor.max_connection_age.0).filter(|age| !age.is_zero());
         servers.push(public.listen("otlp_grpc", grpc, router, max_age)?);
-        let router = gate.guard(bonghwa_distributor::http::router(receiver.clone()), Speaks::Http);
+        let router = gate.guard(
+            bonghwa_distributor::http::router(receiver.clone()),
+            Speaks::Http,
+        );
         servers.push(public.listen("otlp_http", http, for_browsers(router, origins), None)?);
     }
     // Only this line sets the router, so it cannot fail.
-    let _ = api.set(for_browsers(compressed(gate.guard(router, Speaks::Http)), origins));
+    let _ = api.set(for_browsers(
+        compressed(gate.guard(router, Speaks::Http)),
+        origins,
+    ));
     tracing::info!("ready");
     telemetry.begin();
 
     tokio::select! {
         signalled = signal() => signalled?,
-        // No more writes can be acked. A restart replays the log and shows whether the disk works again.
+        // No more writes can be acked. A restart replays the log and shows whether the disk works
+        // again.
         error = node.failed() => return Err(error),
     }
     node.stop_writing().await;
     node.drain().await;
-    tracing::info!("stopping: requests under way are finished, leaderships handed over, heads of a lone node flushed");
+    tracing::info!(
+        "stopping: requests under way are finished, leaderships handed over, heads of a lone node flushed"
+    );
     stop.send_replace(true);
     join_all(servers.into_iter().map(seam::Task::join)).await;
     if seam::timeout(DRAIN, public.closed()).await.is_err() {
@@ -171,7 +206,9 @@ pub async fn serve(config: Config) -> Result<()> {
     if seam::timeout(CLOSE, node.close()).await.is_err() {
         // Dropping the node would wait for the log's writer again.
         std::mem::forget(node);
-        anyhow::bail!("the logs did not close within {CLOSE:?}: check that the disk of data_dir works and has space");
+        anyhow::bail!(
+            "the logs did not close within {CLOSE:?}: check that the disk of data_dir works and has space"
+        );
     }
     hang_up.send_replace(true);
     // Streams of other nodes end with the process.
@@ -181,7 +218,9 @@ pub async fn serve(config: Config) -> Result<()> {
 }
 
 async fn bind(name: &str, address: &str) -> Result<TcpListener> {
-    TcpListener::bind(address).await.with_context(|| format!("{name}_listen: {address}"))
+    TcpListener::bind(address)
+        .await
+        .with_context(|| format!("{name}_listen: {address}"))
 }
 
 /// Returns the address at which other nodes reach this node.
@@ -189,7 +228,11 @@ fn advertised(config: &Config, bound: SocketAddr) -> String {
     if !config.advertise.is_empty() {
         return config.advertise.clone();
     }
-    if bound.ip().is_unspecified() { format!("{}:{}", host_name(), bound.port()) } else { bound.to_string() }
+    if bound.ip().is_unspecified() {
+        format!("{}:{}", host_name(), bound.port())
+    } else {
+        bound.to_string()
+    }
 }
 
 /// Starts the listener for other nodes, with TLS if it is configured.
@@ -211,7 +254,10 @@ fn listen_grpc(
     // Without `TCP_NODELAY`, a small response waits 40 ms for the peer's delayed ACK.
     let connections = without_silent(TcpIncoming::from(listener).with_nodelay(Some(true)));
     Ok(seam::spawn(async move {
-        let served = server.add_routes(routes).serve_with_incoming_shutdown(connections, until).await;
+        let served = server
+            .add_routes(routes)
+            .serve_with_incoming_shutdown(connections, until)
+            .await;
         if let Err(error) = served {
             tracing::error!(listener = "grpc", %error, "the listener ended");
         }
@@ -221,18 +267,31 @@ fn listen_grpc(
 /// Serves the API once it is ready, and only health checks before that.
 async fn dispatch(State(http): State<Arc<OnceLock<Router>>>, request: Request) -> Response {
     match http.get() {
-        Some(router) => router.clone().oneshot(request).await.unwrap_or_else(|never| match never {}),
+        Some(router) => router
+            .clone()
+            .oneshot(request)
+            .await
+            .unwrap_or_else(|never| match never {}),
         None if matches!(request.uri().path(), "/health" | "/-/healthy") => "ok\n".into_response(),
         None => {
             let body = "starting: the logs are being replayed, or the cluster is not complete; /ready turns to 200 \
                         when requests are taken\n";
-            (StatusCode::SERVICE_UNAVAILABLE, [(http::header::RETRY_AFTER, "1")], body).into_response()
+            (
+                StatusCode::SERVICE_UNAVAILABLE,
+                [(http::header::RETRY_AFTER, "1")],
+                body,
+            )
+                .into_response()
         }
     }
 }
 
 async fn not_found(request: Request) -> Response {
-    let message = format!("{} {} is not served here\n", request.method(), request.uri().path());
+    let message = format!(
+        "{} {} is not served here\n",
+        request.method(),
+        request.uri().path()
+    );
     (StatusCode::NOT_FOUND, message).into_response()
 }
 

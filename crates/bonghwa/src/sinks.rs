@@ -13,10 +13,23 @@ pub struct ToDistributor(pub Arc<Receiver>);
 
 #[async_trait]
 impl Sink for ToDistributor {
-    async fn write(&self, tenant: &TenantId, message: Bytes, key: Bytes) -> Result<Rejected, SinkError> {
+    async fn write(
+        &self,
+        tenant: &TenantId,
+        message: Bytes,
+        key: Bytes,
+    ) -> Result<Rejected, SinkError> {
         match self.0.write("scrape", tenant, message, key).await {
-            Ok(taken) => Ok(Rejected { count: taken.lost, message: taken.message, passed_over: taken.passed_over }),
-            Err(error) => Err(SinkError { retry: error.retry, after: error.after, message: error.message }),
+            Ok(taken) => Ok(Rejected {
+                count: taken.lost,
+                message: taken.message,
+                passed_over: taken.passed_over,
+            }),
+            Err(error) => Err(SinkError {
+                retry: error.retry,
+                after: error.after,
+                message: error.message,
+            }),
         }
     }
 }
@@ -24,7 +37,15 @@ impl Sink for ToDistributor {
 #[async_trait]
 impl bonghwa_ruler::Sink for ToDistributor {
     async fn write(&self, tenant: &TenantId, request: Bytes) -> Result<(), String> {
-        let taken = self.0.write("rule", tenant, request.clone(), request).await.map_err(|error| error.message)?;
-        if taken.lost > 0 { Err(taken.message) } else { Ok(()) }
+        let taken = self
+            .0
+            .write("rule", tenant, request.clone(), request)
+            .await
+            .map_err(|error| error.message)?;
+        if taken.lost > 0 {
+            Err(taken.message)
+        } else {
+            Ok(())
+        }
     }
 }

@@ -15,7 +15,11 @@ pub struct Backoff {
 impl Backoff {
     /// Creates a backoff whose delay starts at `first` and grows up to `longest`.
     pub fn new(first: Duration, longest: Duration) -> Self {
-        Backoff { first, longest, next: first }
+        Backoff {
+            first,
+            longest,
+            next: first,
+        }
     }
 
     /// Returns the next delay.
@@ -45,7 +49,10 @@ mod tests {
         let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_millis(350));
         for full in [100, 200, 350, 350] {
             let delay = backoff.next_delay();
-            assert!((full / 2..=full).contains(&(delay.as_millis() as u64)), "{delay:?} of {full}");
+            assert!(
+                (full / 2..=full).contains(&(delay.as_millis() as u64)),
+                "{delay:?} of {full}"
+            );
         }
         backoff.reset();
         assert!(backoff.next_delay() <= Duration::from_millis(100));

@@ -12,8 +12,8 @@ use imbl::OrdMap;
 use crate::time_index::{TenantBlock, TimeIndex};
 use crate::{ClusterError, Records};
 
-/// The cluster's nodes, partitions and blocks at one version. It is immutable, cheap to clone, and shares unchanged
-/// data with the previous version.
+/// The cluster's nodes, partitions and blocks at one version. It is immutable, cheap to clone, and
+/// shares unchanged data with the previous version.
 #[derive(Clone)]
 pub struct Catalog {
     version: u64,
@@ -54,9 +54,18 @@ impl Default for Catalog {
 
 impl fmt::Debug for Catalog {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Catalog { version, nodes, partitions, blocks, .. } = self;
+        let Catalog {
+            version,
+            nodes,
+            partitions,
+            blocks,
+            ..
+        } = self;
         let (nodes, partitions, blocks) = (nodes.len(), partitions.len(), blocks.len());
-        write!(f, "Catalog(version {version}, {nodes} nodes, {partitions} partitions, {blocks} blocks)")
+        write!(
+            f,
+            "Catalog(version {version}, {nodes} nodes, {partitions} partitions, {blocks} blocks)"
+        )
     }
 }
 
@@ -91,7 +100,9 @@ impl Catalog {
 
     /// Returns the partitions of a signal, sealed ones included, sorted by name.
     pub fn partitions(&self, signal: Signal) -> impl Iterator<Item = &Arc<v1::Partition>> {
-        self.partitions.values().filter(move |p| p.model_signal() == Ok(signal))
+        self.partitions
+            .values()
+            .filter(move |p| p.model_signal() == Ok(signal))
     }
 
     /// Returns the partitions of all signals, sorted by name.
@@ -117,7 +128,9 @@ impl Catalog {
     /// Returns the blocks whose path sorts after `path`, or all blocks if it is `None`.
     pub(crate) fn blocks_after(&self, path: Option<&str>) -> impl Iterator<Item = &Arc<v1::Block>> {
         let start = path.map_or(Bound::Unbounded, Bound::Excluded);
-        self.blocks.range::<_, str>((start, Bound::Unbounded)).map(|(_, block)| block)
+        self.blocks
+            .range::<_, str>((start, Bound::Unbounded))
+            .map(|(_, block)| block)
     }
 
     /// Returns the block with this path.
@@ -140,9 +153,12 @@ impl Catalog {
         self.deletes.get(&id)
     }
 
-    /// Removed blocks that queries may still read, with their removal time in Unix nanoseconds. Sorted by path.
+    /// Removed blocks that queries may still read, with their removal time in Unix nanoseconds.
+    /// Sorted by path.
     pub fn garbage(&self) -> impl Iterator<Item = (&str, i64)> {
-        self.garbage.iter().map(|(path, since)| (path.as_str(), *since))
+        self.garbage
+            .iter()
+            .map(|(path, since)| (path.as_str(), *since))
     }
 
     /// Returns whether this object is a removed block that queries may still read.
@@ -152,11 +168,15 @@ impl Catalog {
 
     /// Returns the tenants with blocks of a signal, sorted by name.
     pub fn tenants(&self, signal: Signal) -> impl Iterator<Item = &TenantId> {
-        self.index.keys().filter(move |(_, s)| *s == signal).map(|(tenant, _)| tenant)
+        self.index
+            .keys()
+            .filter(move |(_, s)| *s == signal)
+            .map(|(tenant, _)| tenant)
     }
 
-    /// Returns the tenant's blocks that may match the services (empty means all) and the time range (Unix nanoseconds),
-    /// earliest first. Also returns the tenant's total number of blocks for the signal.
+    /// Returns the tenant's blocks that may match the services (empty means all) and the time range
+    /// (Unix nanoseconds), earliest first. Also returns the tenant's total number of blocks for the
+    /// signal.
     pub fn blocks_for<S: AsRef<str>>(
         &self,
         signal: Signal,
@@ -168,13 +188,24 @@ impl Catalog {
             return (Vec::new(), 0);
         };
         let overlapping = index.overlapping(*time.start(), *time.end());
-        let matching = overlapping.into_iter().filter(|b| b.may_hold_service(services)).cloned().collect();
+        let matching = overlapping
+            .into_iter()
+            .filter(|b| b.may_hold_service(services))
+            .cloned()
+            .collect();
         (matching, index.len())
     }
 
     /// Returns all blocks of a tenant and signal, in no particular order.
-    pub fn tenant_blocks(&self, signal: Signal, tenant: &TenantId) -> impl Iterator<Item = &TenantBlock> {
-        self.index.get(&(tenant.clone(), signal)).into_iter().flat_map(TimeIndex::iter)
+    pub fn tenant_blocks(
+        &self,
+        signal: Signal,
+        tenant: &TenantId,
+    ) -> impl Iterator<Item = &TenantBlock> {
+        self.index
+            .get(&(tenant.clone(), signal))
+            .into_iter()
+            .flat_map(TimeIndex::iter)
     }
 
     /// Returns the limits that were set for a tenant while the cluster runs.
@@ -189,7 +220,8 @@ impl Catalog {
 
     /// Returns the Prometheus replica whose samples are accepted for a tenant's cluster.
     pub fn elected_replica(&self, tenant: &TenantId, cluster: &str) -> Option<&v1::ElectedReplica> {
-        self.elected_replicas.get(&(tenant.as_str().to_owned(), cluster.to_owned()))
+        self.elected_replicas
+            .get(&(tenant.as_str().to_owned(), cluster.to_owned()))
     }
 
     /// Returns all elected replicas, sorted by tenant and cluster.
@@ -202,7 +234,8 @@ impl Catalog {
         &self.records
     }
 
-    /// Returns the highest [feature level](bonghwa_protocol::level) that the cluster has used. It never decreases.
+    /// Returns the highest [feature level](bonghwa_protocol::level) that the cluster has used. It
+    /// never decreases.
     pub fn feature_level(&self) -> u32 {
         self.feature_level
     }
@@ -215,7 +248,10 @@ impl Catalog {
     /// Returns the catalog with a change applied. `version` must be the next version.
     pub fn apply(&self, version: u64, change: &v1::Change) -> Result<Catalog, ClusterError> {
         if self.version.checked_add(1) != Some(version) {
-            return Err(ClusterError::Gap { have: self.version, got: version });
+            return Err(ClusterError::Gap {
+                have: self.version,
+                got: version,
+            });
         }
         let mut next = self.clone();
         next.version = version;
@@ -275,7 +311,8 @@ impl Catalog {
             self.nodes.insert(node.id, Arc::new(node.clone()));
         }
         for partition in partitions {
-            self.partitions.insert(partition.name.clone(), Arc::new(partition.clone()));
+            self.partitions
+                .insert(partition.name.clone(), Arc::new(partition.clone()));
         }
         for block in blocks {
             self.remove_block(&block.path);
@@ -316,7 +353,9 @@ impl Catalog {
     }
 
     fn remove_block(&mut self, path: &str) {
-        let Some(block) = self.blocks.remove(path) else { return };
+        let Some(block) = self.blocks.remove(path) else {
+            return;
+        };
         for (key, entry) in index_entries(&block) {
             if let Some(index) = self.index.get_mut(&key) {
                 index.remove(&entry);
@@ -327,25 +366,37 @@ impl Catalog {
         }
     }
 
-    /// Returns a signal's active partitions in name order, each with the zone and id of its home node.
+    /// Returns a signal's active partitions in name order, each with the zone and id of its home
+    /// node.
     fn active(&self, signal: Signal) -> impl Iterator<Item = (&str, Place)> {
         let place = |partition: &v1::Partition| {
             let ingester = partition.replicas.first().copied().unwrap_or_default();
-            let zone = self.node(ingester).map(|node| node.zone.clone()).unwrap_or_default();
+            let zone = self
+                .node(ingester)
+                .map(|node| node.zone.clone())
+                .unwrap_or_default();
             Place { zone, ingester }
         };
-        let active = self.partitions(signal).filter(|p| p.state() == v1::PartitionState::Active);
+        let active = self
+            .partitions(signal)
+            .filter(|p| p.state() == v1::PartitionState::Active);
         active.map(move |p| (p.name.as_str(), place(p)))
     }
 
-    /// Rebuilds a ring only if its active partitions or their home nodes or zones changed. This saves computing 128
-    /// points per partition after other changes, such as a flush.
+    /// Rebuilds a ring only if its active partitions or their home nodes or zones changed. This
+    /// saves computing 128 points per partition after other changes, such as a flush.
     fn rebuild_rings(&mut self, change: &v1::Change) {
-        if change.partitions.is_empty() && change.removed_partitions.is_empty() && change.nodes.is_empty() {
+        if change.partitions.is_empty()
+            && change.removed_partitions.is_empty()
+            && change.nodes.is_empty()
+        {
             return;
         }
         for signal in Signal::ALL {
-            let same = self.active(signal).eq(self.ring(signal).places().map(|(name, place)| (name, place.clone())));
+            let same = self.active(signal).eq(self
+                .ring(signal)
+                .places()
+                .map(|(name, place)| (name, place.clone())));
             if !same {
                 self.rings[signal as usize] = Arc::new(Ring::placed(self.active(signal)));
             }
@@ -353,9 +404,11 @@ impl Catalog {
     }
 }
 
-/// Returns the index entries of a block. Skips signals and tenant names that only a newer release understands, because
-/// this build cannot query them.
-fn index_entries(block: &Arc<v1::Block>) -> impl Iterator<Item = ((TenantId, Signal), TenantBlock)> {
+/// Returns the index entries of a block. Skips signals and tenant names that only a newer release
+/// understands, because this build cannot query them.
+fn index_entries(
+    block: &Arc<v1::Block>,
+) -> impl Iterator<Item = ((TenantId, Signal), TenantBlock)> {
     let signal = block.model_signal().ok();
     (0..block.tenants.len()).filter_map(move |slot| {
         let tenant = TenantId::new(&block.tenants[slot].tenant).ok()?;

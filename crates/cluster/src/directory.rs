@@ -33,16 +33,25 @@ pub struct ClusterDirectory {
 }
 
 impl ClusterDirectory {
-    /// Creates a directory that looks up nodes in the local catalog. `local` is this process's node id and ingester,
-    /// which is called directly.
-    pub fn new(view: Arc<ClusterView>, local: Option<(u64, Arc<dyn IngesterClient>)>, connect: Box<Connect>) -> Self {
-        let clients = Arc::new(Clients { view, local, connect, remotes: Mutex::default() });
+    /// Creates a directory that looks up nodes in the local catalog. `local` is this process's node
+    /// id and ingester, which is called directly.
+    pub fn new(
+        view: Arc<ClusterView>,
+        local: Option<(u64, Arc<dyn IngesterClient>)>,
+        connect: Box<Connect>,
+    ) -> Self {
+        let clients = Arc::new(Clients {
+            view,
+            local,
+            connect,
+            remotes: Mutex::default(),
+        });
         let leaders = Arc::new(LeaderClient::new(clients.clone(), LeaderOptions::default()));
         ClusterDirectory { clients, leaders }
     }
 
-    /// Returns a client for all partitions. It sends each call to the partition's leader, and a flush to every
-    /// ingester.
+    /// Returns a client for all partitions. It sends each call to the partition's leader, and a
+    /// flush to every ingester.
     pub fn leaders(&self) -> Arc<LeaderClient> {
         self.leaders.clone()
     }
@@ -62,7 +71,9 @@ impl Directory for ClusterDirectory {
 }
 
 pub(crate) fn unknown_partition(partition: &str) -> RpcError {
-    RpcError::not_found(format!("partition is {partition:?}, which is not in the catalog: take a newer catalog"))
+    RpcError::not_found(format!(
+        "partition is {partition:?}, which is not in the catalog: take a newer catalog"
+    ))
 }
 
 /// The cached clients.
@@ -86,17 +97,24 @@ impl Clients {
         }
         let catalog = self.catalog();
         let node = catalog.node(id).ok_or_else(|| {
-            RpcError::not_found(format!("node is {id}, which is not in the catalog: take a newer catalog"))
+            RpcError::not_found(format!(
+                "node is {id}, which is not in the catalog: take a newer catalog"
+            ))
         })?;
         self.at_address(&node.address, &catalog)
     }
 
-    fn at_address(&self, address: &str, catalog: &Catalog) -> Result<Arc<dyn IngesterClient>, RpcError> {
+    fn at_address(
+        &self,
+        address: &str,
+        catalog: &Catalog,
+    ) -> Result<Arc<dyn IngesterClient>, RpcError> {
         let mut remotes = self.remotes.lock();
         if let Some(client) = remotes.get(address) {
             return Ok(client.clone());
         }
-        // Pod addresses change. When opening a client, close those whose address no longer belongs to a node.
+        // Pod addresses change. When opening a client, close those whose address no longer belongs
+        // to a node.
         remotes.retain(|known, _| catalog.nodes().any(|node| node.address == *known));
         let client = (self.connect)(address)?;
         remotes.insert(address.to_owned(), client.clone());

@@ -5,7 +5,8 @@ use std::time::Duration;
 /// Why the local catalog could not be updated, or did not reach the expected state.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClusterError {
-    /// A change does not directly follow the local catalog's version. The node must load a new snapshot.
+    /// A change does not directly follow the local catalog's version. The node must load a new
+    /// snapshot.
     #[error("the catalog is at version {have} and got version {got}: it needs a new snapshot")]
     Gap {
         /// The version of the local catalog copy.
@@ -25,7 +26,9 @@ pub enum ClusterError {
     #[error("meta sent an event of version {0} that this build cannot read: upgrade this node")]
     UnknownEvent(u64),
     /// The catalog did not reach the expected state in time.
-    #[error("the catalog, now at version {version}, did not come to the state waited for within {after:?}")]
+    #[error(
+        "the catalog, now at version {version}, did not come to the state waited for within {after:?}"
+    )]
     Timeout {
         /// The version of the local catalog when the wait timed out.
         version: u64,

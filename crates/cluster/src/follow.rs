@@ -1,4 +1,5 @@
-//! Builds catalogs from meta's watch events. This module does no I/O, because `ClusterView` reads the stream.
+//! Builds catalogs from meta's watch events. This module does no I/O, because `ClusterView` reads
+//! the stream.
 
 use std::sync::Arc;
 
@@ -18,7 +19,10 @@ pub struct Follower {
 impl Follower {
     /// Starts from an existing catalog.
     pub fn new(current: Arc<Catalog>) -> Self {
-        Follower { current, partial: None }
+        Follower {
+            current,
+            partial: None,
+        }
     }
 
     /// Returns the current catalog.
@@ -26,15 +30,18 @@ impl Follower {
         &self.current
     }
 
-    /// Applies an event. Returns the new catalog, or `None` while a snapshot is incomplete. A snapshot may have an
-    /// older version (if meta was restored), but a change must not skip a version. After an error, start a new stream
-    /// from version 0.
+    /// Applies an event. Returns the new catalog, or `None` while a snapshot is incomplete. A
+    /// snapshot may have an older version (if meta was restored), but a change must not skip a
+    /// version. After an error, start a new stream from version 0.
     pub fn take(&mut self, event: &v1::Event) -> Result<Option<&Arc<Catalog>>, ClusterError> {
         let next = match &event.kind {
             Some(Kind::Snapshot(piece)) => {
                 let mut partial = match self.partial.take() {
                     Some(partial) if partial.version() != piece.version => {
-                        return Err(ClusterError::Piece { have: partial.version(), got: piece.version });
+                        return Err(ClusterError::Piece {
+                            have: partial.version(),
+                            got: piece.version,
+                        });
                     }
                     Some(partial) => partial,
                     None => Catalog::default(),
@@ -48,7 +55,12 @@ impl Follower {
                 partial
             }
             Some(Kind::Change(change)) => match self.partial.take() {
-                Some(partial) => return Err(ClusterError::Piece { have: partial.version(), got: event.version }),
+                Some(partial) => {
+                    return Err(ClusterError::Piece {
+                        have: partial.version(),
+                        got: event.version,
+                    });
+                }
                 None => self.current.apply(event.version, change)?,
             },
             None => return Err(ClusterError::UnknownEvent(event.version)),

@@ -37,12 +37,12 @@ impl Default for LeaderOptions {
     }
 }
 
-/// Sends each call to the leader of its partition. Caches leaders, follows redirects, and tries other replicas if one
-/// is unreachable.
+/// Sends each call to the leader of its partition. Caches leaders, follows redirects, and tries
+/// other replicas if one is unreachable.
 ///
-/// An append without an [id](bonghwa_protocol::BatchId) is retried only if the attempt certainly had no effect
-/// ([`RpcError::had_no_effect`]). Reads and appends with an id are idempotent, so they are also retried after a timeout
-/// or a broken connection.
+/// An append without an [id](bonghwa_protocol::BatchId) is retried only if the attempt certainly
+/// had no effect ([`RpcError::had_no_effect`]). Reads and appends with an id are idempotent, so
+/// they are also retried after a timeout or a broken connection.
 pub struct LeaderClient {
     clients: Arc<Clients>,
     options: LeaderOptions,
@@ -62,13 +62,20 @@ enum Repeat {
 
 impl LeaderClient {
     pub(crate) fn new(clients: Arc<Clients>, options: LeaderOptions) -> Self {
-        LeaderClient { clients, options, leaders: Mutex::default() }
+        LeaderClient {
+            clients,
+            options,
+            leaders: Mutex::default(),
+        }
     }
 
-    /// Returns whether a partition has no replicas, as happens after `bonghwa meta rebuild`. Its tail then counts as
-    /// empty, so that queries can still read its blocks.
+    /// Returns whether a partition has no replicas, as happens after `bonghwa meta rebuild`. Its
+    /// tail then counts as empty, so that queries can still read its blocks.
     fn has_no_log(&self, partition: &str) -> bool {
-        self.clients.catalog().partition(partition).is_some_and(|p| p.replicas.is_empty())
+        self.clients
+            .catalog()
+            .partition(partition)
+            .is_some_and(|p| p.replicas.is_empty())
     }
 
     async fn route<T>(
@@ -94,8 +101,8 @@ impl LeaderClient {
         }
     }
 
-    /// Tries each replica at most twice, the likeliest leader first. Skips unresponsive replicas while the others may
-    /// be electing a leader.
+    /// Tries each replica at most twice, the likeliest leader first. Skips unresponsive replicas
+    /// while the others may be electing a leader.
     async fn round<T>(
         &self,
         partition: &str,
@@ -125,7 +132,9 @@ impl LeaderClient {
         }
         queue.reverse();
         let mut left = 2 * replicas.len();
-        let mut last = RpcError::unavailable(format!("partition {partition}: none of its replicas is in the catalog"));
+        let mut last = RpcError::unavailable(format!(
+            "partition {partition}: none of its replicas is in the catalog"
+        ));
         while let Some(node) = queue.pop() {
             if left == 0 {
                 break;
@@ -147,17 +156,22 @@ impl LeaderClient {
                 }
                 Err(error) => {
                     match &error.kind {
-                        RpcErrorKind::NotLeader { leader: Some(address) } => {
+                        RpcErrorKind::NotLeader {
+                            leader: Some(address),
+                        } => {
                             let leader = replica_at(&catalog, &replicas, address);
                             if let Some(leader) = leader.filter(|l| *l != node && !silent.has(*l)) {
                                 queue.retain(|id| *id != leader);
                                 queue.push(leader);
                             }
                         }
-                        // `NotFound` means that the replica has not opened the partition yet, so try the next replica.
+                        // `NotFound` means that the replica has not opened the partition yet, so
+                        // try the next replica.
                         RpcErrorKind::NotLeader { leader: None } | RpcErrorKind::NotFound => {}
                         RpcErrorKind::Unreachable => silent.add(node),
-                        RpcErrorKind::Unavailable | RpcErrorKind::Timeout if repeat == Repeat::Always => {
+                        RpcErrorKind::Unavailable | RpcErrorKind::Timeout
+                            if repeat == Repeat::Always =>
+                        {
                             silent.add(node);
                         }
                         _ => return Err(Stop::Now(error)),
@@ -170,8 +184,8 @@ impl LeaderClient {
     }
 }
 
-/// Replicas that did not respond during a call. Others may still name one of them as leader, but it is not retried
-/// until an election has had time to finish.
+/// Replicas that did not respond during a call. Others may still name one of them as leader, but it
+/// is not retried until an election has had time to finish.
 #[derive(Default)]
 struct Silent(Vec<(u64, Instant)>);
 
@@ -182,12 +196,16 @@ impl Silent {
     }
 
     fn has(&self, node: u64) -> bool {
-        self.0.iter().any(|(known, since)| *known == node && since.elapsed() < ELECTION)
+        self.0
+            .iter()
+            .any(|(known, since)| *known == node && since.elapsed() < ELECTION)
     }
 }
 
 fn no_log(partition: &str) -> RpcError {
-    RpcError::not_found(format!("partition {partition} has no replicas, only blocks: write to one that is on the ring"))
+    RpcError::not_found(format!(
+        "partition {partition} has no replicas, only blocks: write to one that is on the ring"
+    ))
 }
 
 /// Why the client stopped trying a partition's replicas.
@@ -199,13 +217,26 @@ enum Stop {
 }
 
 fn replica_at(catalog: &Catalog, replicas: &[u64], address: &str) -> Option<u64> {
-    replicas.iter().copied().find(|id| catalog.node(*id).is_some_and(|node| node.address == address))
+    replicas.iter().copied().find(|id| {
+        catalog
+            .node(*id)
+            .is_some_and(|node| node.address == address)
+    })
 }
 
 #[async_trait]
 impl IngesterClient for LeaderClient {
-    async fn append(&self, partition: &str, tenant: &TenantId, batch: EncodedBatch) -> Result<u64, RpcError> {
-        let repeat = if batch.id.is_some() { Repeat::Always } else { Repeat::IfNothingHappened };
+    async fn append(
+        &self,
+        partition: &str,
+        tenant: &TenantId,
+        batch: EncodedBatch,
+    ) -> Result<u64, RpcError> {
+        let repeat = if batch.id.is_some() {
+            Repeat::Always
+        } else {
+            Repeat::IfNothingHappened
+        };
         self.route(partition, repeat, |client| {
             let (partition, tenant, batch) = (partition.to_owned(), tenant.clone(), batch.clone());
             async move { client.append(&partition, &tenant, batch).await }.boxed()
@@ -213,9 +244,15 @@ impl IngesterClient for LeaderClient {
         .await
     }
 
-    async fn describe_tail(&self, request: v1::DescribeTailRequest) -> Result<v1::DescribeTailResponse, RpcError> {
+    async fn describe_tail(
+        &self,
+        request: v1::DescribeTailRequest,
+    ) -> Result<v1::DescribeTailResponse, RpcError> {
         if self.has_no_log(&request.partition) {
-            return Ok(v1::DescribeTailResponse { through: request.watermark, rows: None });
+            return Ok(v1::DescribeTailResponse {
+                through: request.watermark,
+                rows: None,
+            });
         }
         self.route(&request.partition, Repeat::Always, |client| {
             let request = request.clone();
@@ -238,18 +275,33 @@ impl IngesterClient for LeaderClient {
         .await
     }
 
-    /// Flushes every partition on its leader and returns the written blocks. Fails if a partition has no leader, or on
-    /// the first error. Other flushes may continue after an error.
+    /// Flushes every partition on its leader and returns the written blocks. Fails if a partition
+    /// has no leader, or on the first error. Other flushes may continue after an error.
     async fn flush(&self) -> Result<Vec<String>, RpcError> {
         let catalog = self.clients.catalog();
-        let replicas: BTreeSet<u64> = catalog.all_partitions().flat_map(|p| p.replicas.iter().copied()).collect();
-        let clients: Vec<_> = replicas.iter().filter_map(|node| self.clients.of_node(*node).ok()).collect();
+        let replicas: BTreeSet<u64> = catalog
+            .all_partitions()
+            .flat_map(|p| p.replicas.iter().copied())
+            .collect();
+        let clients: Vec<_> = replicas
+            .iter()
+            .filter_map(|node| self.clients.of_node(*node).ok())
+            .collect();
         let said = join_all(clients.iter().map(|client| client.status())).await;
         let leads = |partition: &v1::Partition| {
-            said.iter().flatten().flatten().any(|s| s.leads && s.partition == partition.name)
+            said.iter()
+                .flatten()
+                .flatten()
+                .any(|s| s.leads && s.partition == partition.name)
         };
-        if let Some(lost) = catalog.all_partitions().find(|p| !p.replicas.is_empty() && !leads(p)) {
-            let message = format!("partition {} has no leader now: flush again in a moment", lost.name);
+        if let Some(lost) = catalog
+            .all_partitions()
+            .find(|p| !p.replicas.is_empty() && !leads(p))
+        {
+            let message = format!(
+                "partition {} has no leader now: flush again in a moment",
+                lost.name
+            );
             return Err(RpcError::unavailable(message));
         }
         // A node that does not respond is treated as leading no partition.
@@ -263,7 +315,9 @@ impl IngesterClient for LeaderClient {
     async fn status(&self) -> Result<Vec<v1::PartitionStatus>, RpcError> {
         let catalog = self.clients.catalog();
         let ingesters = catalog.nodes().filter(|node| node.has_role("ingester"));
-        let clients: Vec<_> = ingesters.filter_map(|node| self.clients.of_node(node.id).ok()).collect();
+        let clients: Vec<_> = ingesters
+            .filter_map(|node| self.clients.of_node(node.id).ok())
+            .collect();
         let answers = join_all(clients.iter().map(|client| client.status())).await;
         Ok(answers.into_iter().flatten().flatten().collect())
     }

@@ -1,6 +1,7 @@
-//! Gives every role access to the state of the cluster. An immutable [`Catalog`] holds the nodes, partitions, rings and
-//! blocks. A [`ClusterView`] keeps it current by following meta. A [`Directory`] provides clients for other nodes. The
-//! [`seam`] provides clocks, randomness and tasks.
+//! Gives every role access to the state of the cluster. An immutable [`Catalog`] holds the nodes,
+//! partitions, rings and blocks. A [`ClusterView`] keeps it current by following meta. A
+//! [`Directory`] provides clients for other nodes. The [`seam`] provides clocks, randomness and
+//! tasks.
 //!
 //! Queries and writes do not call meta. They read `ClusterView::current`.
 
@@ -35,19 +36,24 @@ pub use view::ClusterView;
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-/// Returns a node's default id: 53 bits of the hash of its name. So nodes know each other's ids before meta is
-/// available, and ids survive a catalog rebuild. The id is never 0 and fits into a JSON number.
+/// Returns a node's default id: 53 bits of the hash of its name. So nodes know each other's ids
+/// before meta is available, and ids survive a catalog rebuild. The id is never 0 and fits into a
+/// JSON number.
 pub fn node_id(name: &str) -> u64 {
     (xxh3_64(name.as_bytes()) >> 11).max(1)
 }
 
-/// Chooses the owner of a key by rendezvous hashing. Callers with the same node list agree. When a node joins or
-/// leaves, only its own keys move.
+/// Chooses the owner of a key by rendezvous hashing. Callers with the same node list agree. When a
+/// node joins or leaves, only its own keys move.
 pub fn rendezvous(nodes: &[u64], key: u64) -> Option<u64> {
-    nodes.iter().copied().max_by_key(|node| xxh3_64_with_seed(&node.to_le_bytes(), key))
+    nodes
+        .iter()
+        .copied()
+        .max_by_key(|node| xxh3_64_with_seed(&node.to_le_bytes(), key))
 }
 
-/// Hashes an object path. A compacted block lists its sources by this hash. It is stored, so never change it.
+/// Hashes an object path. A compacted block lists its sources by this hash. It is stored, so never
+/// change it.
 pub fn object_hash(path: &str) -> u64 {
     xxh3_64(path.as_bytes())
 }

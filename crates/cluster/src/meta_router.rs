@@ -15,8 +15,8 @@ use crate::{Backoff, seam};
 /// A meta node and its HOST:PORT.
 type MetaNode = (String, Arc<dyn MetaClient>);
 
-/// Routes calls to the meta nodes. Commands go to the leader. A command with an unknown outcome is retried only if it
-/// is idempotent.
+/// Routes calls to the meta nodes. Commands go to the leader. A command with an unknown outcome is
+/// retried only if it is idempotent.
 pub struct MetaRouter {
     /// The known meta nodes. The one that answered most recently is tried first.
     nodes: Mutex<Vec<MetaNode>>,
@@ -35,14 +35,25 @@ struct Remotes {
 impl MetaRouter {
     /// Creates a router from each meta node's HOST:PORT and client. One may be the local node.
     pub fn new(nodes: Vec<(String, Arc<dyn MetaClient>)>) -> Self {
-        MetaRouter { nodes: Mutex::new(nodes), local: None, remotes: None, patience: Duration::from_secs(10) }
+        MetaRouter {
+            nodes: Mutex::new(nodes),
+            local: None,
+            remotes: None,
+            patience: Duration::from_secs(10),
+        }
     }
 
-    /// Connects to these HOST:PORT seeds over gRPC. Each address that a name resolves to counts as a node. Names are
-    /// resolved again when no node responds, and redirects to a leader are followed. Needs a Tokio runtime.
+    /// Connects to these HOST:PORT seeds over gRPC. Each address that a name resolves to counts as
+    /// a node. Names are resolved again when no node responds, and redirects to a leader are
+    /// followed. Needs a Tokio runtime.
     pub fn connect(seeds: &[String], options: RemoteOptions) -> Result<Self, RpcError> {
-        let router =
-            MetaRouter { remotes: Some(Remotes { seeds: seeds.to_vec(), options }), ..MetaRouter::new(Vec::new()) };
+        let router = MetaRouter {
+            remotes: Some(Remotes {
+                seeds: seeds.to_vec(),
+                options,
+            }),
+            ..MetaRouter::new(Vec::new())
+        };
         for seed in seeds {
             router.learn(seed)?;
         }
@@ -66,7 +77,9 @@ impl MetaRouter {
 
     /// Adds a new node, if this router can open connections.
     fn learn(&self, address: &str) -> Result<(), RpcError> {
-        let Some(remotes) = &self.remotes else { return Ok(()) };
+        let Some(remotes) = &self.remotes else {
+            return Ok(());
+        };
         let mut nodes = self.nodes.lock();
         if nodes.iter().all(|(known, _)| known != address) {
             let client = RemoteMeta::connect(address, remotes.options.clone())?;
@@ -80,13 +93,21 @@ impl MetaRouter {
         let Some(remotes) = &self.remotes else { return };
         let mut found: Vec<String> = Vec::new();
         for seed in &remotes.seeds {
-            match tokio::net::lookup_host(seed.as_str()).await.map(Iterator::collect::<Vec<_>>) {
-                Ok(addresses) if addresses.len() > 1 => found.extend(addresses.iter().map(ToString::to_string)),
-                // With a single address, keep the host name, because the certificate may be issued for it.
+            match tokio::net::lookup_host(seed.as_str())
+                .await
+                .map(Iterator::collect::<Vec<_>>)
+            {
+                Ok(addresses) if addresses.len() > 1 => {
+                    found.extend(addresses.iter().map(ToString::to_string))
+                }
+                // With a single address, keep the host name, because the certificate may be issued
+                // for it.
                 Ok(_) | Err(_) => found.push(seed.clone()),
             }
         }
-        self.nodes.lock().retain(|(known, _)| found.contains(known) || self.local.as_ref() == Some(known));
+        self.nodes
+            .lock()
+            .retain(|(known, _)| found.contains(known) || self.local.as_ref() == Some(known));
         for address in &found {
             if let Err(error) = self.learn(address) {
                 tracing::warn!(address, %error, "a meta node cannot be reached");
@@ -122,10 +143,13 @@ impl MetaRouter {
                         return Ok(answer);
                     }
                     Err(error) if error.is_retryable() && (repeatable || error.had_no_effect()) => {
-                        if let RpcErrorKind::NotLeader { leader: Some(leader) } = &error.kind
+                        if let RpcErrorKind::NotLeader {
+                            leader: Some(leader),
+                        } = &error.kind
                             && *leader != address
                             && self.learn(leader).is_ok()
-                            && let Some(next) = self.nodes.lock().iter().find(|(known, _)| known == leader)
+                            && let Some(next) =
+                                self.nodes.lock().iter().find(|(known, _)| known == leader)
                         {
                             queue.retain(|(other, _)| other != leader);
                             queue.push(next.clone());
@@ -186,11 +210,21 @@ impl MetaClient for MetaRouter {
         .await
     }
 
-    async fn heartbeat(&self, node: u64, incarnation: u64) -> Result<v1::HeartbeatResponse, RpcError> {
-        self.route(true, |meta| Box::pin(async move { meta.heartbeat(node, incarnation).await })).await
+    async fn heartbeat(
+        &self,
+        node: u64,
+        incarnation: u64,
+    ) -> Result<v1::HeartbeatResponse, RpcError> {
+        self.route(true, |meta| {
+            Box::pin(async move { meta.heartbeat(node, incarnation).await })
+        })
+        .await
     }
 
-    async fn watch(&self, from_version: u64) -> Result<BoxStream<'static, Result<v1::Event, RpcError>>, RpcError> {
+    async fn watch(
+        &self,
+        from_version: u64,
+    ) -> Result<BoxStream<'static, Result<v1::Event, RpcError>>, RpcError> {
         let mut last = no_nodes();
         let nodes = self.nodes.lock().clone();
         for (_, node) in nodes {

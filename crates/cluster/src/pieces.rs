@@ -13,9 +13,12 @@ impl Catalog {
         pieces.next().unwrap_or_default()
     }
 
-    /// Lazily splits a snapshot into messages with about `max_bytes` of blocks each. The first message also holds all
-    /// other data. Every message except the last is marked as continued.
-    pub fn snapshot_pieces(&self, max_bytes: usize) -> impl Iterator<Item = v1::Snapshot> + Send + use<> {
+    /// Lazily splits a snapshot into messages with about `max_bytes` of blocks each. The first
+    /// message also holds all other data. Every message except the last is marked as continued.
+    pub fn snapshot_pieces(
+        &self,
+        max_bytes: usize,
+    ) -> impl Iterator<Item = v1::Snapshot> + Send + use<> {
         let catalog = self.clone();
         let mut after: Option<String> = None;
         let mut ended = false;
@@ -23,22 +26,36 @@ impl Catalog {
             if ended {
                 return None;
             }
-            let mut piece = v1::Snapshot { version: catalog.version(), ..Default::default() };
+            let mut piece = v1::Snapshot {
+                version: catalog.version(),
+                ..Default::default()
+            };
             if after.is_none() {
                 piece.nodes = catalog.nodes().map(|n| (**n).clone()).collect();
                 piece.partitions = catalog.all_partitions().map(|p| (**p).clone()).collect();
                 piece.deletes = catalog.deletes().map(|d| (**d).clone()).collect();
                 let garbage = catalog.garbage();
-                piece.garbage =
-                    garbage.map(|(path, removed_at)| v1::Garbage { path: path.to_owned(), removed_at }).collect();
+                piece.garbage = garbage
+                    .map(|(path, removed_at)| v1::Garbage {
+                        path: path.to_owned(),
+                        removed_at,
+                    })
+                    .collect();
                 piece.tenant_limits = catalog
                     .all_tenant_limits()
-                    .map(|(tenant, rates)| v1::TenantLimits { tenant: tenant.clone(), rates: Some(*rates) })
+                    .map(|(tenant, rates)| v1::TenantLimits {
+                        tenant: tenant.clone(),
+                        rates: Some(*rates),
+                    })
                     .collect();
                 piece.elected_replicas = catalog.elected_replicas().cloned().collect();
                 let records = catalog.records().under(String::new());
-                piece.records =
-                    records.map(|(key, value)| v1::Record { key: key.clone(), value: value.clone() }).collect();
+                piece.records = records
+                    .map(|(key, value)| v1::Record {
+                        key: key.clone(),
+                        value: value.clone(),
+                    })
+                    .collect();
                 piece.feature_level = catalog.feature_level();
             }
             let mut bytes = 0usize;
@@ -51,7 +68,13 @@ impl Catalog {
                 bytes = bytes.saturating_add(size);
                 piece.blocks.push((**block).clone());
             }
-            after = Some(piece.blocks.last().map(|b| b.path.clone()).unwrap_or_default());
+            after = Some(
+                piece
+                    .blocks
+                    .last()
+                    .map(|b| b.path.clone())
+                    .unwrap_or_default(),
+            );
             ended = !piece.continues;
             Some(piece)
         })

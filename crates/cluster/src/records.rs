@@ -20,18 +20,30 @@ impl crate::Catalog {
 
     /// Returns the record that sets or clears a node's report of a full disk.
     pub fn disk_note(node: u64, is_full: bool) -> v1::Record {
-        v1::Record { key: format!("{FULL}{node}"), value: if is_full { "full" } else { "" }.into() }
+        v1::Record {
+            key: format!("{FULL}{node}"),
+            value: if is_full { "full" } else { "" }.into(),
+        }
     }
 
-    /// Returns the path of each block that a compactor found damaged, and a message about the damage.
+    /// Returns the path of each block that a compactor found damaged, and a message about the
+    /// damage.
     pub fn damaged_blocks(&self) -> impl Iterator<Item = (&str, &str)> {
         let notes = self.records().under(DAMAGED.into());
-        notes.map(|(key, what)| (&key[DAMAGED.len()..], str::from_utf8(what).unwrap_or_default()))
+        notes.map(|(key, what)| {
+            (
+                &key[DAMAGED.len()..],
+                str::from_utf8(what).unwrap_or_default(),
+            )
+        })
     }
 
     /// Returns the record that sets or clears a block's damage note.
     pub fn damage_note(path: &str, damage: Option<String>) -> v1::Record {
-        v1::Record { key: format!("{DAMAGED}{path}"), value: damage.unwrap_or_default().into() }
+        v1::Record {
+            key: format!("{DAMAGED}{path}"),
+            value: damage.unwrap_or_default().into(),
+        }
     }
 }
 
@@ -50,7 +62,9 @@ impl Records {
 
     /// Returns the records whose keys begin with a prefix, in the order of their keys.
     pub fn under(&self, prefix: String) -> impl Iterator<Item = (&String, &Bytes)> {
-        let from = self.values.range::<_, String>((Bound::Included(prefix.clone()), Bound::Unbounded));
+        let from = self
+            .values
+            .range::<_, String>((Bound::Included(prefix.clone()), Bound::Unbounded));
         from.take_while(move |(key, _)| key.starts_with(&prefix))
     }
 
@@ -63,11 +77,15 @@ impl Records {
     pub fn with(&self, writes: &[v1::Record]) -> Records {
         let mut next = self.clone();
         for v1::Record { key, value } in writes {
-            next.bytes -= next.values.remove(key).map_or(0, |old| key.len() + old.len());
+            next.bytes -= next
+                .values
+                .remove(key)
+                .map_or(0, |old| key.len() + old.len());
             if !value.is_empty() {
                 next.bytes += key.len() + value.len();
                 // Copy the value, because a slice would keep its whole message in memory.
-                next.values.insert(key.clone(), Bytes::copy_from_slice(value));
+                next.values
+                    .insert(key.clone(), Bytes::copy_from_slice(value));
             }
         }
         next

@@ -1,11 +1,14 @@
-//! Divides work among the nodes of a role. The work is split into shards, and meta leases each shard to one node.
+//! Divides work among the nodes of a role. The work is split into shards, and meta leases each
+//! shard to one node.
 //!
-//! The nodes find each other in the catalog, and compute the same owner for each shard. A shard moves to another node
-//! when its holder releases it, or when meta considers the holder unreachable.
+//! The nodes find each other in the catalog, and compute the same owner for each shard. A shard
+//! moves to another node when its holder releases it, or when meta considers the holder
+//! unreachable.
 //!
-//! Rendezvous hashing assigns the 32 shards to the active nodes, so no coordinator is needed. On average, the nodes get
-//! equally many shards, regardless of the work in each shard. If there is only one scraper, it continues while meta is
-//! unreachable. So a scraper that joins during that time may scrape the same targets.
+//! Rendezvous hashing assigns the 32 shards to the active nodes, so no coordinator is needed. On
+//! average, the nodes get equally many shards, regardless of the work in each shard. If there is
+//! only one scraper, it continues while meta is unreachable. So a scraper that joins during that
+//! time may scrape the same targets.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -31,8 +34,8 @@ const RENEW: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Owned(u32);
 
-/// The shards that meta may have leased to this node, with one bit per shard. After a restart, this includes all
-/// shards.
+/// The shards that meta may have leased to this node, with one bit per shard. After a restart, this
+/// includes all shards.
 #[derive(Debug)]
 struct MaybeLeased(AtomicU32);
 
@@ -101,9 +104,24 @@ pub struct Shards {
 }
 
 impl Shards {
-    /// Creates a node's shard manager. If meta is silent for longer than `patience`, other nodes may take its shards.
-    pub fn new(work: Work, node: u64, meta: Arc<dyn MetaClient>, view: Arc<ClusterView>, patience: Duration) -> Self {
-        Shards { work, node, meta, view, patience, owned: watch::Sender::default(), owing: MaybeLeased::default() }
+    /// Creates a node's shard manager. If meta is silent for longer than `patience`, other nodes
+    /// may take its shards.
+    pub fn new(
+        work: Work,
+        node: u64,
+        meta: Arc<dyn MetaClient>,
+        view: Arc<ClusterView>,
+        patience: Duration,
+    ) -> Self {
+        Shards {
+            work,
+            node,
+            meta,
+            view,
+            patience,
+            owned: watch::Sender::default(),
+            owing: MaybeLeased::default(),
+        }
     }
 
     /// Subscribes to the set of shards that this node holds.
@@ -128,11 +146,18 @@ impl Shards {
 
     async fn look(&self, renew: bool) {
         let catalog = self.view.current();
-        let nodes: Vec<u64> = catalog.active_nodes(self.work.role).map(|node| node.id).collect();
+        let nodes: Vec<u64> = catalog
+            .active_nodes(self.work.role)
+            .map(|node| node.id)
+            .collect();
         let alone = nodes == [self.node];
         if self.view.age() > self.patience {
             // A lone node keeps its shards, because no other node could take them over.
-            if !alone && self.owned.send_if_modified(|owned| std::mem::take(owned) != Owned::default()) {
+            if !alone
+                && self
+                    .owned
+                    .send_if_modified(|owned| std::mem::take(owned) != Owned::default())
+            {
                 tracing::warn!(
                     role = self.work.role,
                     "meta is silent: the work stops here, another node may take it over"
@@ -143,16 +168,35 @@ impl Shards {
         }
         let held = self.owned.borrow().clone();
         let mine = |shard: &u64| rendezvous(&nodes, *shard) == Some(self.node);
-        // Stop working on a shard before releasing its lease, so that two nodes do not do the same work.
-        let lost: Vec<u64> = (0..SHARDS).filter(|shard| held.holds(*shard) && !mine(shard)).collect();
+        // Stop working on a shard before releasing its lease, so that two nodes do not do the same
+        // work.
+        let lost: Vec<u64> = (0..SHARDS)
+            .filter(|shard| held.holds(*shard) && !mine(shard))
+            .collect();
         self.change(&lost, false);
-        join_all(self.owing.shards().filter(|shard| !mine(shard)).map(|shard| self.release(shard))).await;
-        let tries = (0..SHARDS).filter(mine).filter(|shard| !held.holds(*shard) || (renew && !alone));
+        join_all(
+            self.owing
+                .shards()
+                .filter(|shard| !mine(shard))
+                .map(|shard| self.release(shard)),
+        )
+        .await;
+        let tries = (0..SHARDS)
+            .filter(mine)
+            .filter(|shard| !held.holds(*shard) || (renew && !alone));
         let tried = join_all(tries.map(async |shard| (shard, self.acquire(shard).await))).await;
-        let (won, refused): (Vec<_>, Vec<_>) =
-            tried.into_iter().filter_map(|(shard, got)| Some((shard, got?))).partition(|(_, got)| *got);
-        self.change(&won.iter().map(|(shard, _)| *shard).collect::<Vec<_>>(), true);
-        self.change(&refused.iter().map(|(shard, _)| *shard).collect::<Vec<_>>(), false);
+        let (won, refused): (Vec<_>, Vec<_>) = tried
+            .into_iter()
+            .filter_map(|(shard, got)| Some((shard, got?)))
+            .partition(|(_, got)| *got);
+        self.change(
+            &won.iter().map(|(shard, _)| *shard).collect::<Vec<_>>(),
+            true,
+        );
+        self.change(
+            &refused.iter().map(|(shard, _)| *shard).collect::<Vec<_>>(),
+            false,
+        );
     }
 
     fn change(&self, shards: &[u64], held: bool) {
@@ -164,7 +208,12 @@ impl Shards {
         if changed {
             let count = self.owned.borrow().0.count_ones();
             (self.work.report)(count);
-            tracing::info!(role = self.work.role, shards = count, of = SHARDS, "this node's share changed");
+            tracing::info!(
+                role = self.work.role,
+                shards = count,
+                of = SHARDS,
+                "this node's share changed"
+            );
         }
     }
 
@@ -174,13 +223,23 @@ impl Shards {
         join_all(self.owing.shards().map(|shard| self.release(shard))).await;
     }
 
-    /// Tries to acquire a lease and returns whether this node holds it. `None` if meta does not respond.
+    /// Tries to acquire a lease and returns whether this node holds it. `None` if meta does not
+    /// respond.
     async fn acquire(&self, shard: u64) -> Option<bool> {
-        // Mark the shard as possibly leased before asking meta, because the lease may be granted even if the response
-        // is lost.
+        // Mark the shard as possibly leased before asking meta, because the lease may be granted
+        // even if the response is lost.
         self.owing.set(shard, true);
-        let acquire = v1::AcquireLease { name: self.work.lease(shard), holder: self.node };
-        match self.meta.execute(v1::Command { kind: Some(Kind::AcquireLease(acquire)) }).await {
+        let acquire = v1::AcquireLease {
+            name: self.work.lease(shard),
+            holder: self.node,
+        };
+        match self
+            .meta
+            .execute(v1::Command {
+                kind: Some(Kind::AcquireLease(acquire)),
+            })
+            .await
+        {
             Ok(result) => Some(match result.outcome {
                 Some(Outcome::Rejection(rejection)) => {
                     if rejection.reason() != RejectionReason::Conflict {
@@ -199,10 +258,21 @@ impl Shards {
 
     /// Releases a lease. Meta ignores this unless this node holds it.
     async fn release(&self, shard: u64) {
-        let release = v1::ReleaseLease { name: self.work.lease(shard), holder: self.node };
-        match self.meta.execute(v1::Command { kind: Some(Kind::ReleaseLease(release)) }).await {
+        let release = v1::ReleaseLease {
+            name: self.work.lease(shard),
+            holder: self.node,
+        };
+        match self
+            .meta
+            .execute(v1::Command {
+                kind: Some(Kind::ReleaseLease(release)),
+            })
+            .await
+        {
             Ok(_) => self.owing.set(shard, false),
-            Err(error) => tracing::warn!(shard, %error, "a lease was not given up: it will be tried again"),
+            Err(error) => {
+                tracing::warn!(shard, %error, "a lease was not given up: it will be tried again")
+            }
         }
     }
 }
@@ -220,7 +290,11 @@ mod tests {
 
     use super::*;
 
-    const WORK: Work = Work { role: "scraper", name: "scrape", report: |_| {} };
+    const WORK: Work = Work {
+        role: "scraper",
+        name: "scrape",
+        report: |_| {},
+    };
 
     fn lease(shard: u64) -> String {
         format!("scrape/{shard:02}")
@@ -236,9 +310,20 @@ mod tests {
 
     impl Meta {
         fn of(nodes: &[u64]) -> Arc<Meta> {
-            let node = |id: &u64| v1::Node { id: *id, roles: vec![WORK.role.into()], ..Default::default() };
-            let snapshot = v1::Snapshot { version: 1, nodes: nodes.iter().map(node).collect(), ..Default::default() };
-            Arc::new(Meta { snapshot, ..Default::default() })
+            let node = |id: &u64| v1::Node {
+                id: *id,
+                roles: vec![WORK.role.into()],
+                ..Default::default()
+            };
+            let snapshot = v1::Snapshot {
+                version: 1,
+                nodes: nodes.iter().map(node).collect(),
+                ..Default::default()
+            };
+            Arc::new(Meta {
+                snapshot,
+                ..Default::default()
+            })
         }
     }
 
@@ -260,10 +345,15 @@ mod tests {
             Err(RpcError::internal("not here"))
         }
 
-        async fn watch(&self, _: u64) -> Result<BoxStream<'static, Result<v1::Event, RpcError>>, RpcError> {
+        async fn watch(
+            &self,
+            _: u64,
+        ) -> Result<BoxStream<'static, Result<v1::Event, RpcError>>, RpcError> {
             let kind = Some(v1::event::Kind::Snapshot(self.snapshot.clone()));
             let event = v1::Event { version: 1, kind };
-            Ok(stream::once(async move { Ok(event) }).chain(stream::pending()).boxed())
+            Ok(stream::once(async move { Ok(event) })
+                .chain(stream::pending())
+                .boxed())
         }
     }
 
@@ -279,8 +369,10 @@ mod tests {
         let meta = Meta::of(&[7, 8]);
         // Simulate leases that are left from a previous run, in which this was the only node.
         meta.leases.lock().extend((0..SHARDS).map(lease));
-        let mine: BTreeSet<String> =
-            (0..SHARDS).filter(|shard| rendezvous(&[7, 8], *shard) == Some(7)).map(lease).collect();
+        let mine: BTreeSet<String> = (0..SHARDS)
+            .filter(|shard| rendezvous(&[7, 8], *shard) == Some(7))
+            .map(lease)
+            .collect();
         let shards = shards(&meta).await;
         meta.silent.store(true, Ordering::Relaxed);
         shards.look(false).await;
@@ -309,7 +401,10 @@ mod tests {
     fn shards_go_to_few_other_nodes() {
         let owner = |nodes: &[u64], shard| rendezvous(nodes, shard).unwrap();
         let moved = (0..SHARDS).filter(|shard| owner(&[1, 2, 3], *shard) != owner(&[1, 2], *shard));
-        assert!(moved.clone().all(|shard| owner(&[1, 2, 3], shard) == 3), "only to the new node");
+        assert!(
+            moved.clone().all(|shard| owner(&[1, 2, 3], shard) == 3),
+            "only to the new node"
+        );
         assert!(moved.count() > 3);
         for node in [1, 2, 3] {
             assert!((0..SHARDS).any(|shard| owner(&[1, 2, 3], shard) == node));

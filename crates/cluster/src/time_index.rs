@@ -35,23 +35,35 @@ impl TenantBlock {
         let held = &self.rows().services;
         services.is_empty()
             || held.is_empty()
-            || services.iter().any(|s| held.binary_search_by(|h| h.as_str().cmp(s.as_ref())).is_ok())
+            || services.iter().any(|s| {
+                held.binary_search_by(|h| h.as_str().cmp(s.as_ref()))
+                    .is_ok()
+            })
     }
 
     fn key(&self) -> Key {
-        (self.rows().min_time, self.block.path.as_str().into(), self.slot)
+        (
+            self.rows().min_time,
+            self.block.path.as_str().into(),
+            self.slot,
+        )
     }
 
     /// Returns the size class of the block's time range, which is shorter than `1 << class`.
     fn class(&self) -> u32 {
-        u64::BITS - self.rows().max_time.abs_diff(self.rows().min_time).leading_zeros()
+        u64::BITS
+            - self
+                .rows()
+                .max_time
+                .abs_diff(self.rows().min_time)
+                .leading_zeros()
     }
 }
 
 type Key = (i64, Arc<str>, usize);
 
-/// Blocks sorted by start time and grouped into classes by duration. A search looks back only by each class's maximum
-/// duration, so a few long blocks with late records do not slow it down.
+/// Blocks sorted by start time and grouped into classes by duration. A search looks back only by
+/// each class's maximum duration, so a few long blocks with late records do not slow it down.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TimeIndex {
     classes: OrdMap<u32, OrdMap<Key, TenantBlock>>,
@@ -95,10 +107,15 @@ impl TimeIndex {
         for (class, entries) in &self.classes {
             let longest = 1u64.checked_shl(*class).map_or(u64::MAX, |n| n - 1);
             let from: Key = (min.saturating_sub_unsigned(longest), Arc::from(""), 0);
-            let in_range = entries.range(from..).take_while(|(key, _)| key.0 <= max).map(|(_, entry)| entry);
+            let in_range = entries
+                .range(from..)
+                .take_while(|(key, _)| key.0 <= max)
+                .map(|(_, entry)| entry);
             found.extend(in_range.filter(|entry| entry.rows().max_time >= min));
         }
-        found.sort_by(|a, b| (a.rows().min_time, &a.block.path).cmp(&(b.rows().min_time, &b.block.path)));
+        found.sort_by(|a, b| {
+            (a.rows().min_time, &a.block.path).cmp(&(b.rows().min_time, &b.block.path))
+        });
         found
     }
 }
@@ -110,8 +127,16 @@ mod tests {
     use proptest::prelude::*;
 
     fn entry(number: usize, min_time: i64, max_time: i64) -> TenantBlock {
-        let rows = v1::TenantRows { min_time, max_time, ..Default::default() };
-        let block = v1::Block { path: format!("b{number}"), tenants: vec![rows], ..Default::default() };
+        let rows = v1::TenantRows {
+            min_time,
+            max_time,
+            ..Default::default()
+        };
+        let block = v1::Block {
+            path: format!("b{number}"),
+            tenants: vec![rows],
+            ..Default::default()
+        };
         TenantBlock::new(Arc::new(block), 0).unwrap()
     }
 
@@ -124,8 +149,14 @@ mod tests {
     #[test]
     fn extremes_of_time() {
         let mut index = TimeIndex::default();
-        for (number, (min, max)) in
-            [(i64::MIN, i64::MAX), (0, 0), (i64::MAX, i64::MAX), (i64::MIN, i64::MIN)].iter().enumerate()
+        for (number, (min, max)) in [
+            (i64::MIN, i64::MAX),
+            (0, 0),
+            (i64::MAX, i64::MAX),
+            (i64::MIN, i64::MIN),
+        ]
+        .iter()
+        .enumerate()
         {
             index.insert(entry(number, *min, *max));
         }
@@ -137,13 +168,20 @@ mod tests {
             (i64::MIN, i64::MIN, "b0 b3"),
             (5, 1, ""),
         ] {
-            assert_eq!(paths(index.overlapping(min, max)).join(" "), expected, "{min}..={max}");
+            assert_eq!(
+                paths(index.overlapping(min, max)).join(" "),
+                expected,
+                "{min}..={max}"
+            );
         }
     }
 
     #[test]
     fn services_prune_unless_unknown() {
-        let mut block = v1::Block { tenants: vec![v1::TenantRows::default()], ..Default::default() };
+        let mut block = v1::Block {
+            tenants: vec![v1::TenantRows::default()],
+            ..Default::default()
+        };
         block.tenants[0].services = vec!["cart".into(), "checkout".into()];
         let held = TenantBlock::new(Arc::new(block), 0).unwrap();
         assert!(held.may_hold_service::<&str>(&[]));

@@ -12,7 +12,8 @@ use tokio::sync::{Notify, watch};
 use crate::seam::Instant;
 use crate::{Backoff, Catalog, ClusterError, Follower, seam};
 
-/// The process's copy of the catalog. It follows meta until dropped, and keeps its version while meta is unreachable.
+/// The process's copy of the catalog. It follows meta until dropped, and keeps its version while
+/// meta is unreachable.
 pub struct ClusterView {
     shared: Arc<Shared>,
     task: Mutex<Option<seam::Task>>,
@@ -20,9 +21,11 @@ pub struct ClusterView {
 
 struct Shared {
     catalog: ArcSwap<Catalog>,
-    /// Wakes waiters. Sent after `catalog` is stored, so `catalog` always has at least this version.
+    /// Wakes waiters. Sent after `catalog` is stored, so `catalog` always has at least this
+    /// version.
     version: watch::Sender<u64>,
-    /// How up to date the local catalog is, compared with meta's leader. `None` if the catalog never changes.
+    /// How up to date the local catalog is, compared with meta's leader. `None` if the catalog
+    /// never changes.
     standing: Option<Mutex<Freshness>>,
     /// Cancels the watch stream if the local catalog stays behind meta's leader for too long.
     overdue: Notify,
@@ -30,8 +33,8 @@ struct Shared {
 
 /// Compares the local version with the version that meta's leader reports.
 struct Freshness {
-    /// When the local catalog was last known to be up to date. The node asked meta's leader for its version at this
-    /// time, and has reached that version.
+    /// When the local catalog was last known to be up to date. The node asked meta's leader for its
+    /// version at this time, and has reached that version.
     confirmed: Instant,
     behind: Option<Behind>,
 }
@@ -52,21 +55,31 @@ impl Freshness {
     }
 }
 
-/// If the local catalog stays behind meta's leader for this long, the node switches to another meta node.
+/// If the local catalog stays behind meta's leader for this long, the node switches to another meta
+/// node.
 const OVERDUE: Duration = Duration::from_secs(2);
 
 impl ClusterView {
     /// Starts following meta, from an empty catalog.
     pub fn follow(meta: Arc<dyn MetaClient>) -> Arc<Self> {
-        let standing = Freshness { confirmed: seam::now(), behind: None };
+        let standing = Freshness {
+            confirmed: seam::now(),
+            behind: None,
+        };
         let shared = Shared::new(Catalog::default(), Some(standing));
         let task = seam::spawn(follow(meta, shared.clone()));
-        Arc::new(ClusterView { shared, task: Mutex::new(Some(task)) })
+        Arc::new(ClusterView {
+            shared,
+            task: Mutex::new(Some(task)),
+        })
     }
 
     /// Wraps a fixed catalog, which is never updated from meta.
     pub fn fixed(catalog: Catalog) -> Arc<Self> {
-        Arc::new(ClusterView { shared: Shared::new(catalog, None), task: Mutex::new(None) })
+        Arc::new(ClusterView {
+            shared: Shared::new(catalog, None),
+            task: Mutex::new(None),
+        })
     }
 
     /// Stops following and waits until the meta client is dropped. The catalog stays available.
@@ -77,34 +90,46 @@ impl ClusterView {
         }
     }
 
-    /// Records the version that meta's leader had at the time `asked`. A watch that stays behind it is restarted on
-    /// another meta node, since the current one may be cut off.
+    /// Records the version that meta's leader had at the time `asked`. A watch that stays behind it
+    /// is restarted on another meta node, since the current one may be cut off.
     pub fn expect(&self, version: u64, asked: Instant) {
-        let Some(standing) = &self.shared.standing else { return };
+        let Some(standing) = &self.shared.standing else {
+            return;
+        };
         let mut standing = standing.lock();
         let current = self.current().version();
         standing.reach(current);
         if current >= version {
-            *standing = Freshness { confirmed: standing.confirmed.max(asked), behind: None };
+            *standing = Freshness {
+                confirmed: standing.confirmed.max(asked),
+                behind: None,
+            };
             return;
         }
-        let behind = standing.behind.get_or_insert_with(|| Behind { version, asked, since: seam::now() });
+        let behind = standing.behind.get_or_insert_with(|| Behind {
+            version,
+            asked,
+            since: seam::now(),
+        });
         if behind.since.elapsed() >= OVERDUE {
             behind.since = seam::now();
             self.shared.overdue.notify_one();
         }
     }
 
-    /// Returns the time since the local catalog was last known to be current, according to [`expect`](Self::expect).
-    /// Later changes may be missing. Returns zero for a fixed catalog.
+    /// Returns the time since the local catalog was last known to be current, according to
+    /// [`expect`](Self::expect). Later changes may be missing. Returns zero for a fixed catalog.
     pub fn age(&self) -> Duration {
-        let Some(standing) = &self.shared.standing else { return Duration::ZERO };
+        let Some(standing) = &self.shared.standing else {
+            return Duration::ZERO;
+        };
         let mut standing = standing.lock();
         standing.reach(self.current().version());
         standing.confirmed.elapsed()
     }
 
-    /// Returns the newest local catalog. Call it once per operation, because the next call may return another version.
+    /// Returns the newest local catalog. Call it once per operation, because the next call may
+    /// return another version.
     pub fn current(&self) -> Arc<Catalog> {
         self.shared.catalog.load_full()
     }
@@ -115,8 +140,13 @@ impl ClusterView {
     }
 
     /// Waits until the catalog has this version or a later one.
-    pub async fn wait_for_version(&self, version: u64, timeout: Duration) -> Result<Arc<Catalog>, ClusterError> {
-        self.wait_for(timeout, |catalog| catalog.version() >= version).await
+    pub async fn wait_for_version(
+        &self,
+        version: u64,
+        timeout: Duration,
+    ) -> Result<Arc<Catalog>, ClusterError> {
+        self.wait_for(timeout, |catalog| catalog.version() >= version)
+            .await
     }
 
     /// Waits for a catalog that satisfies the predicate, and returns it.
@@ -140,7 +170,10 @@ impl ClusterView {
             }
         })
         .await;
-        found.map_err(|_| ClusterError::Timeout { version: self.current().version(), after: timeout })
+        found.map_err(|_| ClusterError::Timeout {
+            version: self.current().version(),
+            after: timeout,
+        })
     }
 }
 
@@ -148,7 +181,12 @@ impl Shared {
     fn new(catalog: Catalog, standing: Option<Freshness>) -> Arc<Self> {
         let version = watch::Sender::new(catalog.version());
         let (standing, overdue) = (standing.map(Mutex::new), Notify::new());
-        Arc::new(Shared { catalog: ArcSwap::from_pointee(catalog), version, standing, overdue })
+        Arc::new(Shared {
+            catalog: ArcSwap::from_pointee(catalog),
+            version,
+            standing,
+            overdue,
+        })
     }
 
     fn publish(&self, catalog: Arc<Catalog>) {
@@ -198,7 +236,9 @@ async fn follow(meta: Arc<dyn MetaClient>, shared: Arc<Shared>) {
                     }
                 }
             }
-            Err(error) => tracing::warn!(kind = error.kind.as_str(), %error, "meta cannot be watched"),
+            Err(error) => {
+                tracing::warn!(kind = error.kind.as_str(), %error, "meta cannot be watched")
+            }
         }
         backoff.wait().await;
     }

@@ -19,14 +19,16 @@ use serde::{Deserialize, Serialize};
 use crate::lease::{Commands, unless_rejected};
 use crate::{Compactor, CompactorError};
 
-/// Serves `POST /admin/compact` and `/admin/deletes`. `POST` creates a delete, `GET` lists the pending ones, and
-/// `DELETE /admin/deletes/ID` cancels one. The code that mounts the router must authorize callers.
+/// Serves `POST /admin/compact` and `/admin/deletes`. `POST` creates a delete, `GET` lists the
+/// pending ones, and `DELETE /admin/deletes/ID` cancels one. The code that mounts the router must
+/// authorize callers.
 pub fn router(compactor: Arc<Compactor>, ingesters: Arc<dyn IngesterClient>) -> Router {
     Router::new()
         .route("/admin/compact", post(compact))
         .route(
             "/admin/deletes",
-            get(list).post(move |compactor, headers, body| create(compactor, ingesters, headers, body)),
+            get(list)
+                .post(move |compactor, headers, body| create(compactor, ingesters, headers, body)),
         )
         .route("/admin/deletes/{id}", delete(remove))
         .with_state(compactor)
@@ -86,9 +88,16 @@ impl From<&v1::Delete> for DeleteText {
         DeleteText {
             id: delete.id,
             tenant: delete.tenant.clone(),
-            signal: delete.model_signal().map(|s| s.to_string()).unwrap_or_default(),
+            signal: delete
+                .model_signal()
+                .map(|s| s.to_string())
+                .unwrap_or_default(),
             service: selector.service,
-            attributes: selector.attributes.into_iter().map(|a| (a.key, a.value)).collect(),
+            attributes: selector
+                .attributes
+                .into_iter()
+                .map(|a| (a.key, a.value))
+                .collect(),
             min_severity: selector.min_severity,
             max_severity: selector.max_severity,
             body_contains: selector.body_contains,
@@ -106,9 +115,18 @@ impl DeleteText {
         let signal = Signal::ALL
             .into_iter()
             .find(|signal| signal.as_str() == self.signal)
-            .ok_or_else(|| bad(format!("signal is {:?}: name logs, metrics or traces", self.signal)))?;
+            .ok_or_else(|| {
+                bad(format!(
+                    "signal is {:?}: name logs, metrics or traces",
+                    self.signal
+                ))
+            })?;
         let attributes = self.attributes.into_iter();
-        let attributes = attributes.map(|(key, value)| v1::AttributeMatch { key, value, ..Default::default() });
+        let attributes = attributes.map(|(key, value)| v1::AttributeMatch {
+            key,
+            value,
+            ..Default::default()
+        });
         let selector = v1::Selector {
             service: self.service,
             attributes: attributes.collect(),
@@ -119,7 +137,11 @@ impl DeleteText {
         };
         Ok(v1::Delete {
             id: 0,
-            tenant: if self.tenant.is_empty() { tenant_of(headers)? } else { self.tenant },
+            tenant: if self.tenant.is_empty() {
+                tenant_of(headers)?
+            } else {
+                self.tenant
+            },
             signal: v1::Signal::from(signal).into(),
             selector: Some(selector),
             min_time: self.start.unwrap_or(i64::MIN),
@@ -135,14 +157,26 @@ fn is_zero(count: &usize) -> bool {
 }
 
 fn tenant_of(headers: &HeaderMap) -> Result<String, ApiError> {
-    let Some(value) = headers.get("x-scope-orgid") else { return Ok(TenantId::default_tenant().as_str().to_owned()) };
-    let name = value.to_str().map_err(|_| bad("X-Scope-OrgID is not ASCII: a tenant name is"))?;
-    TenantId::new(name).map(|tenant| tenant.as_str().to_owned()).map_err(|error| bad(error.to_string()))
+    let Some(value) = headers.get("x-scope-orgid") else {
+        return Ok(TenantId::default_tenant().as_str().to_owned());
+    };
+    let name = value
+        .to_str()
+        .map_err(|_| bad("X-Scope-OrgID is not ASCII: a tenant name is"))?;
+    TenantId::new(name)
+        .map(|tenant| tenant.as_str().to_owned())
+        .map_err(|error| bad(error.to_string()))
 }
 
 async fn list(State(compactor): State<Arc<Compactor>>) -> Response {
     let catalog = compactor.commands().view.current();
-    Json(catalog.deletes().map(|delete| DeleteText::from(&**delete)).collect::<Vec<_>>()).into_response()
+    Json(
+        catalog
+            .deletes()
+            .map(|delete| DeleteText::from(&**delete))
+            .collect::<Vec<_>>(),
+    )
+    .into_response()
 }
 
 async fn create(
@@ -152,22 +186,38 @@ async fn create(
     body: Bytes,
 ) -> Result<Response, ApiError> {
     let text: DeleteText = serde_json::from_slice(&body).map_err(|error| {
-        bad(format!("the body is no delete such as {{\"signal\": \"logs\", \"service\": \"a\"}}: {error}"))
+        bad(format!(
+            "the body is no delete such as {{\"signal\": \"logs\", \"service\": \"a\"}}: {error}"
+        ))
     })?;
     let delete = text.into_delete(&headers, seam::unix_nanos())?;
     let commands = compactor.commands();
     let made = create_delete(&commands.view, &*ingesters, &*commands.meta, delete).await;
-    let result = followed(commands, made.map(unless_rejected).map_err(CompactorError::from)).await?;
+    let result = followed(
+        commands,
+        made.map(unless_rejected).map_err(CompactorError::from),
+    )
+    .await?;
     match result.outcome {
-        Some(Outcome::Delete(delete)) => Ok((StatusCode::CREATED, Json(DeleteText::from(&delete))).into_response()),
-        _ => {
-            Err(ApiError { status: StatusCode::BAD_GATEWAY, message: "meta did not name the delete: list them".into() })
+        Some(Outcome::Delete(delete)) => {
+            Ok((StatusCode::CREATED, Json(DeleteText::from(&delete))).into_response())
         }
+        _ => Err(ApiError {
+            status: StatusCode::BAD_GATEWAY,
+            message: "meta did not name the delete: list them".into(),
+        }),
     }
 }
 
-async fn remove(State(compactor): State<Arc<Compactor>>, Path(id): Path<u64>) -> Result<Response, ApiError> {
-    run(compactor.commands(), Kind::RemoveDelete(v1::RemoveDelete { id })).await?;
+async fn remove(
+    State(compactor): State<Arc<Compactor>>,
+    Path(id): Path<u64>,
+) -> Result<Response, ApiError> {
+    run(
+        compactor.commands(),
+        Kind::RemoveDelete(v1::RemoveDelete { id }),
+    )
+    .await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
@@ -181,8 +231,10 @@ async fn followed(
     commands: &Commands,
     ran: Result<Result<v1::CommandResult, v1::Rejection>, CompactorError>,
 ) -> Result<v1::CommandResult, ApiError> {
-    let unavailable =
-        |error: CompactorError| ApiError { status: StatusCode::SERVICE_UNAVAILABLE, message: error.to_string() };
+    let unavailable = |error: CompactorError| ApiError {
+        status: StatusCode::SERVICE_UNAVAILABLE,
+        message: error.to_string(),
+    };
     match ran.map_err(unavailable)? {
         Ok(result) => {
             commands.follow(result.version).await.map_err(unavailable)?;
@@ -194,7 +246,10 @@ async fn followed(
                 v1::RejectionReason::Conflict => StatusCode::CONFLICT,
                 _ => StatusCode::BAD_REQUEST,
             };
-            Err(ApiError { status, message: rejection.message })
+            Err(ApiError {
+                status,
+                message: rejection.message,
+            })
         }
     }
 }
@@ -205,11 +260,18 @@ struct ApiError {
 }
 
 fn bad(message: impl Into<String>) -> ApiError {
-    ApiError { status: StatusCode::BAD_REQUEST, message: message.into() }
+    ApiError {
+        status: StatusCode::BAD_REQUEST,
+        message: message.into(),
+    }
 }
 
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
-        (self.status, Json(serde_json::json!({ "error": self.message }))).into_response()
+        (
+            self.status,
+            Json(serde_json::json!({ "error": self.message })),
+        )
+            .into_response()
     }
 }

@@ -11,9 +11,12 @@ use crate::job::Worker;
 use crate::lease::Commands;
 use crate::options::nanos;
 use crate::scrub::Scrub;
-use crate::{CompactorError, CompactorOptions, Job, RunReport, Storage, deletes, garbage, metrics, plan};
+use crate::{
+    CompactorError, CompactorOptions, Job, RunReport, Storage, deletes, garbage, metrics, plan,
+};
 
-/// The maximum number of planning rounds per run. Flushed blocks become small blocks, and those become larger ones.
+/// The maximum number of planning rounds per run. Flushed blocks become small blocks, and those
+/// become larger ones.
 const ROUNDS: usize = 8;
 
 /// The compactor of one node.
@@ -32,8 +35,8 @@ struct Running {
 }
 
 impl Compactor {
-    /// Creates a node's compactor. The node must be registered, because its leases depend on its state. `view` must
-    /// follow the same meta. Fails if the options conflict.
+    /// Creates a node's compactor. The node must be registered, because its leases depend on its
+    /// state. `view` must follow the same meta. Fails if the options conflict.
     pub fn new(
         node: u64,
         meta: Arc<dyn MetaClient>,
@@ -43,7 +46,12 @@ impl Compactor {
     ) -> Result<Arc<Self>, String> {
         options.check()?;
         let commands = Commands { meta, view, node };
-        Ok(Arc::new(Compactor { commands, storage, options, running: Mutex::default() }))
+        Ok(Arc::new(Compactor {
+            commands,
+            storage,
+            options,
+            running: Mutex::default(),
+        }))
     }
 
     /// Runs compaction repeatedly until the future is dropped.
@@ -52,7 +60,11 @@ impl Compactor {
     }
 
     fn scrub(&self) -> Scrub<'_> {
-        Scrub { commands: &self.commands, storage: &self.storage, options: &self.options }
+        Scrub {
+            commands: &self.commands,
+            storage: &self.storage,
+            options: &self.options,
+        }
     }
 
     async fn compact(&self) {
@@ -88,7 +100,10 @@ impl Compactor {
         let collected = garbage::collect(commands, storage, options, now).await;
         report.garbage_deleted = counted(&mut report, "deleting replaced objects", collected);
         metrics::GARBAGE.inc_by(report.garbage_deleted);
-        if running.searched.is_none_or(|last| now.saturating_sub(last) >= nanos(options.orphan_interval)) {
+        if running
+            .searched
+            .is_none_or(|last| now.saturating_sub(last) >= nanos(options.orphan_interval))
+        {
             let found = garbage::orphans(commands, storage, options, now).await;
             // Also after a failure: a long listing in every run would hold up compaction.
             running.searched = Some(now);
@@ -99,7 +114,12 @@ impl Compactor {
     }
 
     async fn round(&self, jobs: Vec<Job>, now: i64) -> RunReport {
-        let worker = Worker { commands: &self.commands, storage: &self.storage, options: &self.options, now };
+        let worker = Worker {
+            commands: &self.commands,
+            storage: &self.storage,
+            options: &self.options,
+            now,
+        };
         let running = jobs.into_iter().map(|job| {
             let worker = &worker;
             async move {
@@ -122,7 +142,9 @@ impl Compactor {
                 Ok(_) => "ok",
                 Err(_) => "error",
             };
-            metrics::JOBS.with_label_values(&[job.work.as_str(), outcome]).inc();
+            metrics::JOBS
+                .with_label_values(&[job.work.as_str(), outcome])
+                .inc();
             match result {
                 Ok(done) => {
                     metrics::BYTES_REMOVED.inc_by(done.bytes_removed);

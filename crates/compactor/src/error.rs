@@ -79,8 +79,17 @@ impl CompactorError {
     pub(crate) fn unreadable(&self) -> Option<&str> {
         use object_store::Error::NotFound;
         match self {
-            Self::Block(BlockError::Damaged { path, .. } | BlockError::Store { path, source: NotFound { .. } })
-            | Self::Store { path, source: NotFound { .. } } => Some(path),
+            Self::Block(
+                BlockError::Damaged { path, .. }
+                | BlockError::Store {
+                    path,
+                    source: NotFound { .. },
+                },
+            )
+            | Self::Store {
+                path,
+                source: NotFound { .. },
+            } => Some(path),
             _ => None,
         }
     }

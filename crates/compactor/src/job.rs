@@ -1,4 +1,5 @@
-//! Runs one compaction job. It merges and counts the rows, uploads the new blocks, and swaps them into the catalog.
+//! Runs one compaction job. It merges and counts the rows, uploads the new blocks, and swaps them
+//! into the catalog.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -37,11 +38,21 @@ struct Count {
 impl Worker<'_> {
     /// Runs a job, unless another node is running it or has finished it.
     pub async fn run(&self, job: &Job) -> Result<RunReport, CompactorError> {
-        let skipped = RunReport { skipped: 1, ..Default::default() };
-        let Some(catalog) = self.commands.acquire(&job.lease).await? else { return Ok(skipped) };
+        let skipped = RunReport {
+            skipped: 1,
+            ..Default::default()
+        };
+        let Some(catalog) = self.commands.acquire(&job.lease).await? else {
+            return Ok(skipped);
+        };
         // A delete may have come since the job was planned.
-        let is_free = |block| job.work == Work::Expire || !crate::plan::must_wait(&catalog, block, self.now);
-        let done = if job.blocks.iter().all(|block| catalog.block(&block.path) == Some(block) && is_free(block)) {
+        let is_free =
+            |block| job.work == Work::Expire || !crate::plan::must_wait(&catalog, block, self.now);
+        let done = if job
+            .blocks
+            .iter()
+            .all(|block| catalog.block(&block.path) == Some(block) && is_free(block))
+        {
             self.replace(job, &catalog).await
         } else {
             Ok(skipped)
@@ -53,7 +64,12 @@ impl Worker<'_> {
     async fn replace(&self, job: &Job, catalog: &Catalog) -> Result<RunReport, CompactorError> {
         let started = seam::now();
         let open_deletes = catalog.deletes().map(|delete| delete.id).max().unwrap_or(0);
-        let carried_out = job.blocks.iter().map(|block| block.deletes_through).min().unwrap_or(0);
+        let carried_out = job
+            .blocks
+            .iter()
+            .map(|block| block.deletes_through)
+            .min()
+            .unwrap_or(0);
         let mut outputs = Outputs {
             storage: self.storage,
             signal: job.signal,
@@ -67,14 +83,20 @@ impl Worker<'_> {
         };
         let merged = match job.work {
             Work::Expire => Ok((expired(job), 0)),
-            Work::Flushes | Work::Merge | Work::Rewrite => self.merge(job, catalog, &mut outputs).await,
+            Work::Flushes | Work::Merge | Work::Rewrite => {
+                self.merge(job, catalog, &mut outputs).await
+            }
         };
         let checked = merged.and_then(|(counts, peak)| {
             balance(job, &counts, &outputs.blocks)?;
-            // Allow only half of the orphan age, so that clock skew cannot make the new blocks look like orphans.
+            // Allow only half of the orphan age, so that clock skew cannot make the new blocks look
+            // like orphans.
             let elapsed = started.elapsed();
             if elapsed > self.options.orphan_age / 2 {
-                return Err(CompactorError::TooSlow { blocks: job.blocks.len(), seconds: elapsed.as_secs() });
+                return Err(CompactorError::TooSlow {
+                    blocks: job.blocks.len(),
+                    seconds: elapsed.as_secs(),
+                });
             }
             Ok((counts, peak))
         });
@@ -103,14 +125,21 @@ impl Worker<'_> {
             memory_bytes: self.options.merge_memory(),
             window_nanos: job.window,
         };
-        let tenants: BTreeSet<&str> = job.blocks.iter().flat_map(|b| &b.tenants).map(|t| t.tenant.as_str()).collect();
+        let tenants: BTreeSet<&str> = job
+            .blocks
+            .iter()
+            .flat_map(|b| &b.tenants)
+            .map(|t| t.tenant.as_str())
+            .collect();
         let (mut counts, mut peak) = (BTreeMap::new(), 0);
         for name in tenants {
             let tenant = TenantId::new(name).map_err(|error| CompactorError::Refused {
                 command: "a compaction",
                 message: format!("tenant is {name:?}: {error}"),
             })?;
-            let (count, bytes) = self.tenant(job, catalog, &tenant, &readers, &options, outputs).await?;
+            let (count, bytes) = self
+                .tenant(job, catalog, &tenant, &readers, &options, outputs)
+                .await?;
             counts.insert(name.to_owned(), count);
             peak = peak.max(bytes);
         }
@@ -127,11 +156,27 @@ impl Worker<'_> {
         options: &MergeOptions,
         outputs: &mut Outputs<'_>,
     ) -> Result<(Count, usize), CompactorError> {
-        let own = |reader: &BlockReader| reader.block().tenants.iter().any(|rows| rows.tenant == tenant.as_str());
-        let blocks: Vec<Arc<BlockReader>> = readers.iter().filter(|reader| own(reader)).cloned().collect();
+        let own = |reader: &BlockReader| {
+            reader
+                .block()
+                .tenants
+                .iter()
+                .any(|rows| rows.tenant == tenant.as_str())
+        };
+        let blocks: Vec<Arc<BlockReader>> = readers
+            .iter()
+            .filter(|reader| own(reader))
+            .cloned()
+            .collect();
         let rules = self.options.retention.rules(tenant.as_str(), job.signal);
         let removals = self.removals(job, catalog, tenant, &rules);
-        let mut merge = Merge::new(job.signal, tenant.clone(), blocks, removals, options.clone());
+        let mut merge = Merge::new(
+            job.signal,
+            tenant.clone(),
+            blocks,
+            removals,
+            options.clone(),
+        );
         let survey = aside(merge.survey()).await?;
         for window in survey.windows {
             let start = window.start;
@@ -144,28 +189,53 @@ impl Worker<'_> {
                 full = outputs.write(chunk).await? >= options.block_bytes();
             }
         }
-        Ok((Count { kept: survey.kept, dropped: survey.removed }, merge.peak_bytes()))
+        Ok((
+            Count {
+                kept: survey.kept,
+                dropped: survey.removed,
+            },
+            merge.peak_bytes(),
+        ))
     }
 
     /// Returns the deletes and retention rules to apply to the tenant's rows.
-    fn removals(&self, job: &Job, catalog: &Catalog, tenant: &TenantId, rules: &[Rule]) -> Removals {
-        let rows: Vec<&v1::TenantRows> =
-            job.blocks.iter().flat_map(|b| &b.tenants).filter(|rows| rows.tenant == tenant.as_str()).collect();
+    fn removals(
+        &self,
+        job: &Job,
+        catalog: &Catalog,
+        tenant: &TenantId,
+        rules: &[Rule],
+    ) -> Removals {
+        let rows: Vec<&v1::TenantRows> = job
+            .blocks
+            .iter()
+            .flat_map(|b| &b.tenants)
+            .filter(|rows| rows.tenant == tenant.as_str())
+            .collect();
         let deletes = catalog
             .deletes()
-            .filter(|delete| delete.tenant == tenant.as_str() && delete.model_signal() == Ok(job.signal))
+            .filter(|delete| {
+                delete.tenant == tenant.as_str() && delete.model_signal() == Ok(job.signal)
+            })
             .map(|delete| Removal::of_delete(delete));
         let all = deletes.chain(rules.iter().map(|rule| rule.removal(self.now)));
-        Removals::new(job.signal, all.filter(|removal| rows.iter().any(|rows| removal.may_match(rows))).collect())
-            .with_queries(bonghwa_streams::delete_query)
+        Removals::new(
+            job.signal,
+            all.filter(|removal| rows.iter().any(|rows| removal.may_match(rows)))
+                .collect(),
+        )
+        .with_queries(bonghwa_streams::delete_query)
     }
 
-    /// Opens the blocks in write order, because the last written sample wins for equal times. Blocks that fit into
-    /// memory together are fetched whole.
+    /// Opens the blocks in write order, because the last written sample wins for equal times.
+    /// Blocks that fit into memory together are fetched whole.
     async fn open(&self, job: &Job) -> Result<Vec<Arc<BlockReader>>, CompactorError> {
         let bytes: u64 = job.blocks.iter().map(|block| block.bytes).sum();
         if bytes <= self.options.object_memory() as u64 {
-            let copies = self.storage.fetch(job.blocks.iter().map(|block| block.path.as_str())).await?;
+            let copies = self
+                .storage
+                .fetch(job.blocks.iter().map(|block| block.path.as_str()))
+                .await?;
             // Only checksums can show that a copy is good.
             if let Ok(readers) = Self::open_in(job, &copies).await
                 && readers.iter().all(|reader| reader.has_checksums())
@@ -186,13 +256,15 @@ impl Worker<'_> {
         let mut blocks: Vec<&Arc<v1::Block>> = job.blocks.iter().collect();
         blocks.sort_by_key(|block| (block.written, block.to));
         for block in blocks {
-            readers.push(Arc::new(BlockReader::open(store.clone(), block.clone(), &footers).await?));
+            readers.push(Arc::new(
+                BlockReader::open(store.clone(), block.clone(), &footers).await?,
+            ));
         }
         Ok(readers)
     }
 
-    /// Swaps the blocks, and retries if the outcome is unknown. If it stays unknown, the new objects are kept, because
-    /// the catalog may list them.
+    /// Swaps the blocks, and retries if the outcome is unknown. If it stays unknown, the new
+    /// objects are kept, because the catalog may list them.
     async fn commit(
         &self,
         job: &Job,
@@ -203,20 +275,34 @@ impl Worker<'_> {
         let command = v1::CommitCompaction {
             removed: job.blocks.iter().map(|block| block.path.clone()).collect(),
             added: outputs.blocks.clone(),
-            dropped: dropped.map(|(t, c)| v1::DroppedRows { tenant: t.clone(), items: c.dropped }).collect(),
+            dropped: dropped
+                .map(|(t, c)| v1::DroppedRows {
+                    tenant: t.clone(),
+                    items: c.dropped,
+                })
+                .collect(),
             removed_at: self.now,
         };
-        let mut backoff =
-            bonghwa_cluster::Backoff::new(std::time::Duration::from_millis(100), std::time::Duration::from_secs(10));
+        let mut backoff = bonghwa_cluster::Backoff::new(
+            std::time::Duration::from_millis(100),
+            std::time::Duration::from_secs(10),
+        );
         let mut unknown = false;
         for _ in 1..ATTEMPTS {
-            match self.commands.run(Kind::CommitCompaction(command.clone())).await {
+            match self
+                .commands
+                .run(Kind::CommitCompaction(command.clone()))
+                .await
+            {
                 Ok(Ok(result)) => return self.commands.follow(result.version).await.map(|_| ()),
                 Ok(Err(rejection)) => {
                     if !unknown {
                         self.discard(&outputs.paths).await;
                     }
-                    return Err(CompactorError::Refused { command: "CommitCompaction", message: rejection.message });
+                    return Err(CompactorError::Refused {
+                        command: "CommitCompaction",
+                        message: rejection.message,
+                    });
                 }
                 Err(CompactorError::Meta(error)) if error.is_retryable() => {
                     unknown = true;
@@ -227,7 +313,10 @@ impl Worker<'_> {
             }
         }
         let last = self.commands.run(Kind::CommitCompaction(command)).await?;
-        last.map(|_| ()).map_err(|r| CompactorError::Refused { command: "CommitCompaction", message: r.message })
+        last.map(|_| ()).map_err(|r| CompactorError::Refused {
+            command: "CommitCompaction",
+            message: r.message,
+        })
     }
 
     /// Deletes objects that no catalog will list. A failure only leaves an orphan.
@@ -240,8 +329,8 @@ impl Worker<'_> {
     }
 }
 
-/// Runs a future that computes for a long time between its waits. The other tasks of this thread move to another thread,
-/// so that writes and queries go on even if the machine has one core.
+/// Runs a future that computes for a long time between its waits. The other tasks of this thread
+/// move to another thread, so that writes and queries go on even if the machine has one core.
 async fn aside<T>(future: impl Future<Output = T>) -> T {
     if Handle::current().runtime_flavor() != RuntimeFlavor::MultiThread {
         return future.await;
@@ -264,19 +353,32 @@ fn origin(readers: &[Arc<BlockReader>]) -> v1::Origin {
     let mut positions: BTreeMap<&str, Vec<(u64, u64)>> = BTreeMap::new();
     for block in readers.iter().map(|reader| reader.block()) {
         if block.level == 0 {
-            positions.entry(&block.partition).or_default().push((block.from, block.to));
+            positions
+                .entry(&block.partition)
+                .or_default()
+                .push((block.from, block.to));
         }
         for range in block.origin.iter().flat_map(|origin| &origin.positions) {
-            positions.entry(&range.partition).or_default().push((range.from, range.to));
+            positions
+                .entry(&range.partition)
+                .or_default()
+                .push((range.from, range.to));
         }
     }
     let joined = positions.into_iter().flat_map(|(partition, ranges)| {
-        let positions = |(from, to)| v1::Positions { partition: partition.to_owned(), from, to };
+        let positions = |(from, to)| v1::Positions {
+            partition: partition.to_owned(),
+            from,
+            to,
+        };
         join(ranges).into_iter().map(positions).collect::<Vec<_>>()
     });
     v1::Origin {
         compaction: seam::random(),
-        replaces: readers.iter().map(|reader| object_hash(&reader.block().path)).collect(),
+        replaces: readers
+            .iter()
+            .map(|reader| object_hash(&reader.block().path))
+            .collect(),
         positions: joined.collect(),
         ..Default::default()
     }
@@ -295,8 +397,13 @@ fn join(mut ranges: Vec<(u64, u64)>) -> Vec<(u64, u64)> {
     joined
 }
 
-/// Checks that no row was lost or duplicated. The catalog's counts, the rows read and the rows written must agree.
-fn balance(job: &Job, counts: &BTreeMap<String, Count>, written: &[v1::Block]) -> Result<(), CompactorError> {
+/// Checks that no row was lost or duplicated. The catalog's counts, the rows read and the rows
+/// written must agree.
+fn balance(
+    job: &Job,
+    counts: &BTreeMap<String, Count>,
+    written: &[v1::Block],
+) -> Result<(), CompactorError> {
     let items = |blocks: &mut dyn Iterator<Item = &v1::Block>| {
         let mut items: BTreeMap<String, u64> = BTreeMap::new();
         for rows in blocks.flat_map(|block| &block.tenants) {
@@ -322,7 +429,12 @@ fn balance(job: &Job, counts: &BTreeMap<String, Count>, written: &[v1::Block]) -
     Ok(())
 }
 
-fn report(job: &Job, added: &[v1::Block], counts: &BTreeMap<String, Count>, peak: usize) -> RunReport {
+fn report(
+    job: &Job,
+    added: &[v1::Block],
+    counts: &BTreeMap<String, Count>,
+    peak: usize,
+) -> RunReport {
     RunReport {
         jobs: 1,
         blocks_removed: job.blocks.len() as u64,

@@ -1,11 +1,12 @@
-//! The compactor merges many small blocks into a few large ones per tenant. It also removes deleted and expired rows,
-//! and deletes unused objects from the store.
+//! The compactor merges many small blocks into a few large ones per tenant. It also removes deleted
+//! and expired rows, and deletes unused objects from the store.
 //!
-//! First, [`plan()`] chooses the blocks to merge from the catalog. A lease in meta assigns the job to one compactor.
-//! `job` merges each tenant's rows window by window ([`bonghwa_block::Merge`]), counts them, and uploads the new
-//! blocks. One command swaps the blocks in the catalog, which checks the counts again. `garbage` deletes the old
-//! objects once no query can be reading them. A failure leaves the catalog unchanged. It may leave orphan objects,
-//! which are deleted once they are old enough.
+//! First, [`plan()`] chooses the blocks to merge from the catalog. A lease in meta assigns the job
+//! to one compactor. `job` merges each tenant's rows window by window ([`bonghwa_block::Merge`]),
+//! counts them, and uploads the new blocks. One command swaps the blocks in the catalog, which
+//! checks the counts again. `garbage` deletes the old objects once no query can be reading them. A
+//! failure leaves the catalog unchanged. It may leave orphan objects, which are deleted once they
+//! are old enough.
 
 mod admin;
 mod compactor;

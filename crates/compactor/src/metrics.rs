@@ -4,7 +4,9 @@ use std::sync::LazyLock;
 
 use prometheus::{Histogram, IntCounter, IntCounterVec, IntGauge, histogram_opts, opts};
 
-fn registered<T: prometheus::core::Collector + Clone + 'static>(metric: prometheus::Result<T>) -> T {
+fn registered<T: prometheus::core::Collector + Clone + 'static>(
+    metric: prometheus::Result<T>,
+) -> T {
     match metric {
         Ok(metric) => {
             // Ignore the error for a duplicate name: only this file registers these metrics.
@@ -20,7 +22,10 @@ fn counter(name: &str, help: &str) -> IntCounter {
 }
 
 pub(crate) static JOBS: LazyLock<IntCounterVec> = LazyLock::new(|| {
-    let opts = opts!("bonghwa_compactor_jobs_total", "Compaction jobs by kind of work and outcome");
+    let opts = opts!(
+        "bonghwa_compactor_jobs_total",
+        "Compaction jobs by kind of work and outcome"
+    );
     registered(IntCounterVec::new(opts, &["work", "outcome"]))
 });
 
@@ -32,28 +37,58 @@ pub(crate) static JOB_SECONDS: LazyLock<Histogram> = LazyLock::new(|| {
     )))
 });
 
-pub(crate) static BYTES_REMOVED: LazyLock<IntCounter> =
-    LazyLock::new(|| counter("bonghwa_compactor_removed_bytes_total", "Bytes of blocks that were replaced"));
-
-pub(crate) static BYTES_ADDED: LazyLock<IntCounter> =
-    LazyLock::new(|| counter("bonghwa_compactor_added_bytes_total", "Bytes of blocks that replaced others"));
-
-pub(crate) static ITEMS_DROPPED: LazyLock<IntCounter> =
-    LazyLock::new(|| counter("bonghwa_compactor_dropped_items_total", "Rows taken out by deletes and retention"));
-
-pub(crate) static GARBAGE: LazyLock<IntCounter> =
-    LazyLock::new(|| counter("bonghwa_compactor_garbage_deleted_total", "Replaced objects deleted from the store"));
-
-pub(crate) static ORPHANS: LazyLock<IntCounter> =
-    LazyLock::new(|| counter("bonghwa_compactor_orphans_deleted_total", "Objects deleted that no catalog listed"));
-
-pub(crate) static PLANNED: LazyLock<IntGauge> = LazyLock::new(|| {
-    registered(IntGauge::with_opts(opts!("bonghwa_compactor_planned_jobs", "Jobs that the last plan found to do")))
+pub(crate) static BYTES_REMOVED: LazyLock<IntCounter> = LazyLock::new(|| {
+    counter(
+        "bonghwa_compactor_removed_bytes_total",
+        "Bytes of blocks that were replaced",
+    )
 });
 
-pub(crate) static SCRUBBED: LazyLock<IntCounter> =
-    LazyLock::new(|| counter("bonghwa_compactor_verified_blocks_total", "Blocks that the scrub has read"));
+pub(crate) static BYTES_ADDED: LazyLock<IntCounter> = LazyLock::new(|| {
+    counter(
+        "bonghwa_compactor_added_bytes_total",
+        "Bytes of blocks that replaced others",
+    )
+});
+
+pub(crate) static ITEMS_DROPPED: LazyLock<IntCounter> = LazyLock::new(|| {
+    counter(
+        "bonghwa_compactor_dropped_items_total",
+        "Rows taken out by deletes and retention",
+    )
+});
+
+pub(crate) static GARBAGE: LazyLock<IntCounter> = LazyLock::new(|| {
+    counter(
+        "bonghwa_compactor_garbage_deleted_total",
+        "Replaced objects deleted from the store",
+    )
+});
+
+pub(crate) static ORPHANS: LazyLock<IntCounter> = LazyLock::new(|| {
+    counter(
+        "bonghwa_compactor_orphans_deleted_total",
+        "Objects deleted that no catalog listed",
+    )
+});
+
+pub(crate) static PLANNED: LazyLock<IntGauge> = LazyLock::new(|| {
+    registered(IntGauge::with_opts(opts!(
+        "bonghwa_compactor_planned_jobs",
+        "Jobs that the last plan found to do"
+    )))
+});
+
+pub(crate) static SCRUBBED: LazyLock<IntCounter> = LazyLock::new(|| {
+    counter(
+        "bonghwa_compactor_verified_blocks_total",
+        "Blocks that the scrub has read",
+    )
+});
 
 pub(crate) static DAMAGED: LazyLock<IntGauge> = LazyLock::new(|| {
-    registered(IntGauge::with_opts(opts!("bonghwa_compactor_damaged_blocks", "Blocks that are damaged or missing")))
+    registered(IntGauge::with_opts(opts!(
+        "bonghwa_compactor_damaged_blocks",
+        "Blocks that are damaged or missing"
+    )))
 });

@@ -11,9 +11,10 @@ use crate::Retention;
 pub struct CompactorOptions {
     /// Time between two runs.
     pub interval: Duration,
-    /// The time windows of levels 1, 2 and so on. A block never crosses a window boundary. Each window is a multiple of
-    /// the previous one and is aligned to the Unix epoch. Except for the first, a tenant skips windows longer than a
-    /// quarter of its retention, because a block expires only when all its rows do.
+    /// The time windows of levels 1, 2 and so on. A block never crosses a window boundary. Each
+    /// window is a multiple of the previous one and is aligned to the Unix epoch. Except for the
+    /// first, a tenant skips windows longer than a quarter of its retention, because a block
+    /// expires only when all its rows do.
     pub windows: Vec<Duration>,
     /// How long to wait for late records after a window ends, before compacting it.
     pub settle: Duration,
@@ -27,7 +28,8 @@ pub struct CompactorOptions {
     pub concurrency: usize,
     /// Replaced objects are deleted after this time. It must exceed the duration of any query.
     pub grace: Duration,
-    /// Objects that are not in the catalog are deleted at this age. It must exceed the duration of any job.
+    /// Objects that are not in the catalog are deleted at this age. It must exceed the duration of
+    /// any job.
     pub orphan_age: Duration,
     /// The time between searches for orphans. Each search lists the store.
     pub orphan_interval: Duration,
@@ -84,7 +86,10 @@ impl CompactorOptions {
             ));
         }
         if self.job_blocks < 2 {
-            return Err(format!("compactor.job_blocks is {}: a merge takes at least 2", self.job_blocks));
+            return Err(format!(
+                "compactor.job_blocks is {}: a merge takes at least 2",
+                self.job_blocks
+            ));
         }
         if self.orphan_age < self.grace {
             return Err(format!(
@@ -95,10 +100,14 @@ impl CompactorOptions {
         Ok(())
     }
 
-    /// Returns the length of a level's window in nanoseconds. Levels above the last one use the last window.
+    /// Returns the length of a level's window in nanoseconds. Levels above the last one use the
+    /// last window.
     pub(crate) fn window(&self, level: u32) -> i64 {
         let at = (level.max(1) as usize - 1).min(self.windows.len().saturating_sub(1));
-        self.windows.get(at).map_or(i64::MAX, |window| nanos(*window)).max(1)
+        self.windows
+            .get(at)
+            .map_or(i64::MAX, |window| nanos(*window))
+            .max(1)
     }
 
     /// Returns the highest compaction level.

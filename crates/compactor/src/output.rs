@@ -1,5 +1,5 @@
-//! Writes a job's new blocks one at a time and uploads each when it is finished. The last block records the block
-//! count, so a block is finished only once it is known whether another follows.
+//! Writes a job's new blocks one at a time and uploads each when it is finished. The last block
+//! records the block count, so a block is finished only once it is known whether another follows.
 
 use bonghwa_block::{BlockOrigin, Chunk, EncodedBlock, MergeOptions, MergeWriter, WindowRows};
 use bonghwa_cluster::seam;
@@ -46,20 +46,29 @@ impl Outputs<'_> {
     ) -> Result<(), CompactorError> {
         self.end(false).await?;
         let writer = MergeWriter::new(tenant.clone(), rows, options)?;
-        self.open = Some(Open { writer, tenant: tenant.clone(), start, rules: rules.to_vec() });
+        self.open = Some(Open {
+            writer,
+            tenant: tenant.clone(),
+            start,
+            rules: rules.to_vec(),
+        });
         Ok(())
     }
 
     /// Adds a chunk to the open block. Returns the block's size so far, in bytes.
     pub async fn write(&mut self, chunk: Chunk) -> Result<usize, CompactorError> {
         let Some(mut open) = self.open.take() else {
-            return Err(CompactorError::Stopped { path: "no block".into() });
+            return Err(CompactorError::Stopped {
+                path: "no block".into(),
+            });
         };
         let written = seam::blocking(move || {
             let result = open.writer.write(chunk);
             (open, result)
         });
-        let stopped = || CompactorError::Stopped { path: format!("a block of {}", self.signal) };
+        let stopped = || CompactorError::Stopped {
+            path: format!("a block of {}", self.signal),
+        };
         let (open, result) = written.await.ok_or_else(stopped)?;
         result?;
         let bytes = open.writer.bytes();
@@ -69,16 +78,32 @@ impl Outputs<'_> {
 
     /// Finishes and uploads the open block, if any.
     pub async fn end(&mut self, last: bool) -> Result<(), CompactorError> {
-        let Some(Open { writer, tenant, start, rules }) = self.open.take() else { return Ok(()) };
+        let Some(Open {
+            writer,
+            tenant,
+            start,
+            rules,
+        }) = self.open.take()
+        else {
+            return Ok(());
+        };
         let ordinal = self.blocks.len() as u32;
-        let origin = v1::Origin { ordinal, blocks: if last { ordinal + 1 } else { 0 }, ..self.origin.clone() };
+        let origin = v1::Origin {
+            ordinal,
+            blocks: if last { ordinal + 1 } else { 0 },
+            ..self.origin.clone()
+        };
         let path = self.path(&tenant, start, ordinal);
         let carried_out = |rule: &&Rule| writer.max_time() <= rule.removal(self.now).max_time;
         let of = BlockOrigin {
             path: path.clone(),
             level: self.level,
             deletes_through: self.deletes_through,
-            retention_rules: rules.iter().filter(carried_out).map(|rule| rule.fingerprint).collect(),
+            retention_rules: rules
+                .iter()
+                .filter(carried_out)
+                .map(|rule| rule.fingerprint)
+                .collect(),
             origin,
         };
         let encoded = seam::blocking(move || writer.finish(of)).await;
@@ -92,9 +117,18 @@ impl Outputs<'_> {
 
     fn path(&self, tenant: &TenantId, start: i64, ordinal: u32) -> String {
         // A tenant name may contain characters that are unsafe in object paths.
-        let plain = |c: char| if c.is_ascii_alphanumeric() || "-_".contains(c) { c } else { '_' };
+        let plain = |c: char| {
+            if c.is_ascii_alphanumeric() || "-_".contains(c) {
+                c
+            } else {
+                '_'
+            }
+        };
         let tenant: String = tenant.as_str().chars().map(plain).collect();
         let (signal, level, seconds) = (self.signal, self.level, start.div_euclid(1_000_000_000));
-        format!("{signal}/l{level}/{tenant}/{seconds}-{:016x}-{ordinal:04}.parquet", self.origin.compaction)
+        format!(
+            "{signal}/l{level}/{tenant}/{seconds}-{:016x}-{ordinal:04}.parquet",
+            self.origin.compaction
+        )
     }
 }

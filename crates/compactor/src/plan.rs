@@ -1,5 +1,5 @@
-//! Plans jobs as a pure function of the catalog. Every compactor gets the same plan, and leases decide which one runs
-//! each job.
+//! Plans jobs as a pure function of the catalog. Every compactor gets the same plan, and leases
+//! decide which one runs each job.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
@@ -54,22 +54,42 @@ pub struct Job {
     pub blocks: Vec<Arc<v1::Block>>,
 }
 
-/// The approximate memory of a footer per row group: forty columns, each with statistics and a page index.
+/// The approximate memory of a footer per row group: forty columns, each with statistics and a page
+/// index.
 const ROW_GROUP_BYTES: u64 = 40 << 10;
 
 /// Returns the jobs that are due at `now` (Unix nanoseconds). No block is in two jobs.
 pub fn plan(catalog: &Catalog, options: &CompactorOptions, now: i64) -> Vec<Job> {
     let mut jobs = Vec::new();
     for signal in Signal::ALL {
-        let deletes = catalog.deletes().filter(|d| d.model_signal() == Ok(signal)).map(|d| &**d).collect();
-        let mut planner = Planner { signal, options, now, deletes, taken: HashSet::new(), jobs: Vec::new() };
-        let blocks: Vec<&Arc<v1::Block>> = catalog.blocks().filter(|b| b.model_signal() == Ok(signal)).collect();
+        let deletes = catalog
+            .deletes()
+            .filter(|d| d.model_signal() == Ok(signal))
+            .map(|d| &**d)
+            .collect();
+        let mut planner = Planner {
+            signal,
+            options,
+            now,
+            deletes,
+            taken: HashSet::new(),
+            jobs: Vec::new(),
+        };
+        let blocks: Vec<&Arc<v1::Block>> = catalog
+            .blocks()
+            .filter(|b| b.model_signal() == Ok(signal))
+            .collect();
         planner.expire(&blocks);
         // A damaged block must not prevent the compaction of other blocks.
-        planner.taken.extend(catalog.damaged_blocks().map(|(path, _)| path.to_owned()));
         planner
             .taken
-            .extend(blocks.iter().filter(|block| must_wait(catalog, block, now)).map(|block| block.path.clone()));
+            .extend(catalog.damaged_blocks().map(|(path, _)| path.to_owned()));
+        planner.taken.extend(
+            blocks
+                .iter()
+                .filter(|block| must_wait(catalog, block, now))
+                .map(|block| block.path.clone()),
+        );
         planner.flushes(&blocks);
         planner.merges(&blocks);
         planner.rewrites(&blocks);
@@ -89,23 +109,42 @@ struct Planner<'a> {
 
 /// Returns the start of the window that contains `time`.
 fn start_of(time: i64, window: i64) -> i64 {
-    time.checked_sub(time.rem_euclid(window)).unwrap_or(i64::MIN)
+    time.checked_sub(time.rem_euclid(window))
+        .unwrap_or(i64::MIN)
 }
 
 fn min_time(block: &v1::Block) -> i64 {
-    block.tenants.iter().map(|rows| rows.min_time).min().unwrap_or(0)
+    block
+        .tenants
+        .iter()
+        .map(|rows| rows.min_time)
+        .min()
+        .unwrap_or(0)
 }
 
 fn max_time(block: &v1::Block) -> i64 {
-    block.tenants.iter().map(|rows| rows.max_time).max().unwrap_or(0)
+    block
+        .tenants
+        .iter()
+        .map(|rows| rows.max_time)
+        .max()
+        .unwrap_or(0)
 }
 
 impl Planner<'_> {
     fn push(&mut self, work: Work, lease: String, level: u32, blocks: Vec<Arc<v1::Block>>) {
-        self.taken.extend(blocks.iter().map(|block| block.path.clone()));
+        self.taken
+            .extend(blocks.iter().map(|block| block.path.clone()));
         let window = self.options.window(level);
         let lease = format!("compaction/{}/{lease}", self.signal);
-        self.jobs.push(Job { work, signal: self.signal, lease, level, window, blocks });
+        self.jobs.push(Job {
+            work,
+            signal: self.signal,
+            lease,
+            level,
+            window,
+            blocks,
+        });
     }
 
     fn is_free(&self, block: &v1::Block) -> bool {
@@ -114,7 +153,10 @@ impl Planner<'_> {
 
     /// Returns whether the window has ended and the wait for late records is over.
     fn is_closed(&self, start: i64, window: i64) -> bool {
-        start.saturating_add(window).saturating_add(nanos(self.options.settle)) <= self.now
+        start
+            .saturating_add(window)
+            .saturating_add(nanos(self.options.settle))
+            <= self.now
     }
 
     /// Plans to drop blocks in which all rows are past their retention.
@@ -123,7 +165,9 @@ impl Planner<'_> {
             let keep = self.options.retention.longest(&rows.tenant, self.signal);
             keep.is_some_and(|keep| rows.max_time < self.now.saturating_sub(keep))
         };
-        let gone = blocks.iter().filter(|block| block.tenants.iter().all(expired));
+        let gone = blocks
+            .iter()
+            .filter(|block| block.tenants.iter().all(expired));
         let gone: Vec<Arc<v1::Block>> = gone.map(|block| Arc::clone(block)).collect();
         for some in gone.chunks(self.options.job_blocks.max(1)) {
             self.push(Work::Expire, "expired".into(), 1, some.to_vec());
@@ -134,16 +178,34 @@ impl Planner<'_> {
     fn flushes(&mut self, blocks: &[&Arc<v1::Block>]) {
         let window = self.options.window(1);
         let mut windows: BTreeMap<i64, Vec<Arc<v1::Block>>> = BTreeMap::new();
-        for block in blocks.iter().filter(|block| block.level == 0 && self.is_free(block)) {
+        for block in blocks
+            .iter()
+            .filter(|block| block.level == 0 && self.is_free(block))
+        {
             // Rows from the future must not keep a block from being compacted.
-            let last = if max_time(block) <= self.now { max_time(block) } else { min_time(block) };
-            windows.entry(start_of(last, window)).or_default().push(Arc::clone(block));
+            let last = if max_time(block) <= self.now {
+                max_time(block)
+            } else {
+                min_time(block)
+            };
+            windows
+                .entry(start_of(last, window))
+                .or_default()
+                .push(Arc::clone(block));
         }
         for (start, mut group) in windows {
-            if !self.is_closed(start, window) && start <= self.now && group.len() < self.options.eager_blocks {
+            if !self.is_closed(start, window)
+                && start <= self.now
+                && group.len() < self.options.eager_blocks
+            {
                 group.retain(|block| self.is_due(block));
             }
-            for some in self.runs(blocks, group).into_iter().flat_map(|run| self.portions(run)).collect::<Vec<_>>() {
+            for some in self
+                .runs(blocks, group)
+                .into_iter()
+                .flat_map(|run| self.portions(run))
+                .collect::<Vec<_>>()
+            {
                 self.push(Work::Flushes, format!("flushes/{start}"), 1, some);
             }
         }
@@ -151,9 +213,14 @@ impl Planner<'_> {
 
     /// Splits a group into runs of blocks that may be merged, in the order used to form jobs.
     ///
-    /// If two samples have the same series and time, the last written one wins. A merged block takes the write order of
-    /// its newest source. So a merge must include every overlapping block that was written between its inputs.
-    fn runs(&self, all: &[&Arc<v1::Block>], mut group: Vec<Arc<v1::Block>>) -> Vec<Vec<Arc<v1::Block>>> {
+    /// If two samples have the same series and time, the last written one wins. A merged block
+    /// takes the write order of its newest source. So a merge must include every overlapping block
+    /// that was written between its inputs.
+    fn runs(
+        &self,
+        all: &[&Arc<v1::Block>],
+        mut group: Vec<Arc<v1::Block>>,
+    ) -> Vec<Vec<Arc<v1::Block>>> {
         if self.signal != Signal::Metrics {
             group.sort_by_cached_key(|block| (min_time(block), block.path.clone()));
             return vec![group];
@@ -162,7 +229,9 @@ impl Planner<'_> {
         let own: HashSet<&str> = group.iter().map(|block| block.path.as_str()).collect();
         let mut times: BTreeMap<&str, (i64, i64)> = BTreeMap::new();
         for rows in group.iter().flat_map(|block| &block.tenants) {
-            let (first, last) = times.entry(&rows.tenant).or_insert((rows.min_time, rows.max_time));
+            let (first, last) = times
+                .entry(&rows.tenant)
+                .or_insert((rows.min_time, rows.max_time));
             (*first, *last) = (rows.min_time.min(*first), rows.max_time.max(*last));
         }
         let meets = |rows: &v1::TenantRows| {
@@ -170,7 +239,9 @@ impl Planner<'_> {
                 .get(rows.tenant.as_str())
                 .is_some_and(|(first, last)| rows.min_time <= *last && rows.max_time >= *first)
         };
-        let beside = all.iter().filter(|block| !own.contains(block.path.as_str()) && block.tenants.iter().any(meets));
+        let beside = all
+            .iter()
+            .filter(|block| !own.contains(block.path.as_str()) && block.tenants.iter().any(meets));
         let beside: BTreeSet<u64> = beside.map(|block| block.written).collect();
         let together = |a: &Arc<v1::Block>, b: &Arc<v1::Block>| {
             a.written == b.written || beside.range(a.written + 1..=b.written).next().is_none()
@@ -186,7 +257,9 @@ impl Planner<'_> {
         for block in blocks {
             let footer = footer_bytes(&block);
             let full = portions.last().is_none_or(|portion| {
-                portion.len() >= self.options.job_blocks || footers + footer > most || bytes + block.bytes > most
+                portion.len() >= self.options.job_blocks
+                    || footers + footer > most
+                    || bytes + block.bytes > most
             });
             if full {
                 portions.push(Vec::new());
@@ -207,7 +280,9 @@ impl Planner<'_> {
         for level in (1..=self.options.levels()).rev() {
             let window = self.options.window(level);
             let mut groups: BTreeMap<(&str, i64), Vec<Arc<v1::Block>>> = BTreeMap::new();
-            for block in blocks.iter().filter(|b| (1..=level).contains(&b.level) && b.bytes < small && self.is_free(b))
+            for block in blocks
+                .iter()
+                .filter(|b| (1..=level).contains(&b.level) && b.bytes < small && self.is_free(b))
             {
                 if let [rows] = &block.tenants[..] {
                     let key = (rows.tenant.as_str(), start_of(rows.min_time, window));
@@ -218,13 +293,17 @@ impl Planner<'_> {
                 if level > 1 && self.is_too_long(window, tenant) {
                     continue;
                 }
-                let wanted = self.is_closed(start, window) || (level == 1 && group.len() >= self.options.eager_blocks);
+                let wanted = self.is_closed(start, window)
+                    || (level == 1 && group.len() >= self.options.eager_blocks);
                 if group.len() < 2 || !wanted {
                     continue;
                 }
                 let lease = self.lease_of(tenant, start);
                 for run in self.runs(blocks, group) {
-                    for some in run.chunks(self.options.job_blocks.max(2)).filter(|some| some.len() > 1) {
+                    for some in run
+                        .chunks(self.options.job_blocks.max(2))
+                        .filter(|some| some.len() > 1)
+                    {
                         self.push(Work::Merge, lease.clone(), level, some.to_vec());
                     }
                 }
@@ -234,12 +313,19 @@ impl Planner<'_> {
 
     /// Returns whether a block of this window length would keep rows far beyond their retention.
     fn is_too_long(&self, window: i64, tenant: &str) -> bool {
-        self.options.retention.longest(tenant, self.signal).is_some_and(|keep| window > keep / 4)
+        self.options
+            .retention
+            .longest(tenant, self.signal)
+            .is_some_and(|keep| window > keep / 4)
     }
 
     /// Plans rewrites of blocks in which only some rows are deleted or expired.
     fn rewrites(&mut self, blocks: &[&Arc<v1::Block>]) {
-        for block in blocks.iter().filter(|block| block.level > 0 && self.is_free(block)).collect::<Vec<_>>() {
+        for block in blocks
+            .iter()
+            .filter(|block| block.level > 0 && self.is_free(block))
+            .collect::<Vec<_>>()
+        {
             if self.is_due(block)
                 && let Some(rows) = block.tenants.first()
             {
@@ -251,7 +337,10 @@ impl Planner<'_> {
 
     /// Returns the lease name for a tenant and time. All compaction levels use the same lease.
     fn lease_of(&self, tenant: &str, time: i64) -> String {
-        format!("{tenant}/{}", start_of(time, self.options.window(self.options.levels())))
+        format!(
+            "{tenant}/{}",
+            start_of(time, self.options.window(self.options.levels()))
+        )
     }
 
     /// Returns whether a block may hold individual rows that must be removed.
@@ -259,12 +348,16 @@ impl Planner<'_> {
         let deleted = self.deletes.iter().any(|delete| may_hold(block, delete));
         deleted
             || block.tenants.iter().any(|rows| {
-                self.options.retention.rules(&rows.tenant, self.signal).iter().any(|rule| {
-                    let removal = rule.removal(self.now);
-                    rows.max_time <= removal.max_time
-                        && removal.may_match(rows)
-                        && !block.retention_rules.contains(&rule.fingerprint)
-                })
+                self.options
+                    .retention
+                    .rules(&rows.tenant, self.signal)
+                    .iter()
+                    .any(|rule| {
+                        let removal = rule.removal(self.now);
+                        rows.max_time <= removal.max_time
+                            && removal.may_match(rows)
+                            && !block.retention_rules.contains(&rule.fingerprint)
+                    })
             })
     }
 }
@@ -274,17 +367,27 @@ pub(crate) fn may_hold(block: &v1::Block, delete: &v1::Delete) -> bool {
     let removal = Removal::of_delete(delete);
     block.signal == delete.signal
         && delete.id > block.deletes_through
-        && block.tenants.iter().any(|rows| rows.tenant == delete.tenant && removal.may_match(rows))
+        && block
+            .tenants
+            .iter()
+            .any(|rows| rows.tenant == delete.tenant && removal.may_match(rows))
 }
 
-/// Returns whether a block may hold rows of a delete that can still be canceled. A rewrite would remove them.
+/// Returns whether a block may hold rows of a delete that can still be canceled. A rewrite would
+/// remove them.
 pub(crate) fn must_wait(catalog: &Catalog, block: &v1::Block, now: i64) -> bool {
-    catalog.deletes().any(|delete| delete.not_before > now && may_hold(block, delete))
+    catalog
+        .deletes()
+        .any(|delete| delete.not_before > now && may_hold(block, delete))
 }
 
 /// Returns the approximate memory of a block's footer.
 fn footer_bytes(block: &v1::Block) -> u64 {
-    let row_groups: BTreeSet<u32> = block.tenants.iter().flat_map(|rows| rows.row_groups.iter().copied()).collect();
+    let row_groups: BTreeSet<u32> = block
+        .tenants
+        .iter()
+        .flat_map(|rows| rows.row_groups.iter().copied())
+        .collect();
     row_groups.len().max(1) as u64 * ROW_GROUP_BYTES
 }
 

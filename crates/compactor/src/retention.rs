@@ -22,7 +22,8 @@ pub struct Retention {
     pub streams: Vec<StreamRetention>,
 }
 
-/// How long the rows of each signal are kept. `None` means the default in an override, and forever otherwise.
+/// How long the rows of each signal are kept. `None` means the default in an override, and forever
+/// otherwise.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SignalRetention {
     /// How long log records are kept.
@@ -48,7 +49,8 @@ impl SignalRetention {
 pub struct StreamRetention {
     /// The tenant, or `None` for all tenants.
     pub tenant: Option<String>,
-    /// Selects log records by service, attributes and severity. A `max_severity` of 8 selects DEBUG and below.
+    /// Selects log records by service, attributes and severity. A `max_severity` of 8 selects DEBUG
+    /// and below.
     pub selector: v1::Selector,
     /// The retention period. If several rules match a record, the longest wins.
     pub keep: Duration,
@@ -68,8 +70,15 @@ impl Rule {
     fn new(keep: Duration, selector: v1::Selector, unless: Vec<v1::Selector>) -> Self {
         let mut bytes = (keep.as_nanos() as u64).to_le_bytes().to_vec();
         bytes.extend(selector.encode_length_delimited_to_vec());
-        unless.iter().for_each(|selector| bytes.extend(selector.encode_length_delimited_to_vec()));
-        Rule { keep: nanos(keep), selector, unless, fingerprint: xxh3_64(&bytes) }
+        unless
+            .iter()
+            .for_each(|selector| bytes.extend(selector.encode_length_delimited_to_vec()));
+        Rule {
+            keep: nanos(keep),
+            selector,
+            unless,
+            fingerprint: xxh3_64(&bytes),
+        }
     }
 
     /// Selects the rows that have expired at `now`.
@@ -86,33 +95,51 @@ impl Rule {
 
 impl Retention {
     fn general(&self, tenant: &str, signal: Signal) -> Option<Duration> {
-        self.tenants.get(tenant).and_then(|own| own.of(signal)).or(self.default.of(signal))
+        self.tenants
+            .get(tenant)
+            .and_then(|own| own.of(signal))
+            .or(self.default.of(signal))
     }
 
-    fn streams<'a>(&'a self, tenant: &'a str, signal: Signal) -> impl Iterator<Item = &'a StreamRetention> {
-        let of_tenant = move |s: &&StreamRetention| s.tenant.as_deref().is_none_or(|named| named == tenant);
-        self.streams.iter().filter(move |_| signal == Signal::Logs).filter(of_tenant)
+    fn streams<'a>(
+        &'a self,
+        tenant: &'a str,
+        signal: Signal,
+    ) -> impl Iterator<Item = &'a StreamRetention> {
+        let of_tenant =
+            move |s: &&StreamRetention| s.tenant.as_deref().is_none_or(|named| named == tenant);
+        self.streams
+            .iter()
+            .filter(move |_| signal == Signal::Logs)
+            .filter(of_tenant)
     }
 
-    /// Returns the longest retention of any rule, in nanoseconds. `None` if some rows are kept forever.
+    /// Returns the longest retention of any rule, in nanoseconds. `None` if some rows are kept
+    /// forever.
     pub fn longest(&self, tenant: &str, signal: Signal) -> Option<i64> {
         let general = self.general(tenant, signal)?;
         let streams = self.streams(tenant, signal).map(|s| s.keep);
         streams.chain([general]).max().map(nanos)
     }
 
-    /// Returns the rules that remove only some rows of a block. They include the general rule only if some streams are
-    /// kept longer.
+    /// Returns the rules that remove only some rows of a block. They include the general rule only
+    /// if some streams are kept longer.
     pub(crate) fn rules(&self, tenant: &str, signal: Signal) -> Vec<Rule> {
         let streams: Vec<&StreamRetention> = self.streams(tenant, signal).collect();
         let longer = |keep: Duration| -> Vec<v1::Selector> {
-            streams.iter().filter(|other| other.keep > keep).map(|other| other.selector.clone()).collect()
+            streams
+                .iter()
+                .filter(|other| other.keep > keep)
+                .map(|other| other.selector.clone())
+                .collect()
         };
-        let of_streams = streams.iter().map(|s| Rule::new(s.keep, s.selector.clone(), longer(s.keep)));
+        let of_streams = streams
+            .iter()
+            .map(|s| Rule::new(s.keep, s.selector.clone(), longer(s.keep)));
         let mut rules: Vec<Rule> = of_streams.collect();
         if let Some(general) = self.general(tenant, signal) {
-            // A stream's own rule always wins. Only longer rules need an exception, since shorter ones have already
-            // removed their rows.
+            // A stream's own rule always wins. Only longer rules need an exception, since shorter
+            // ones have already removed their rows.
             rules.push(Rule::new(general, v1::Selector::default(), longer(general)));
         }
         rules
@@ -130,15 +157,32 @@ mod tests {
     }
 
     fn stream(tenant: Option<&str>, service: &str, keep: u64) -> StreamRetention {
-        let selector = v1::Selector { service: service.into(), ..Default::default() };
-        StreamRetention { tenant: tenant.map(str::to_owned), selector, keep: days(keep) }
+        let selector = v1::Selector {
+            service: service.into(),
+            ..Default::default()
+        };
+        StreamRetention {
+            tenant: tenant.map(str::to_owned),
+            selector,
+            keep: days(keep),
+        }
     }
 
     #[test]
     fn the_longest_rule_ends_a_block() {
         let retention = Retention {
-            default: SignalRetention { logs: Some(days(30)), traces: Some(days(7)), metrics: None },
-            tenants: BTreeMap::from([("a".into(), SignalRetention { logs: Some(days(3)), ..Default::default() })]),
+            default: SignalRetention {
+                logs: Some(days(30)),
+                traces: Some(days(7)),
+                metrics: None,
+            },
+            tenants: BTreeMap::from([(
+                "a".into(),
+                SignalRetention {
+                    logs: Some(days(3)),
+                    ..Default::default()
+                },
+            )]),
             streams: vec![stream(Some("b"), "audit", 365), stream(None, "chatty", 1)],
         };
         for (tenant, signal, expected) in [
@@ -149,14 +193,21 @@ mod tests {
             ("c", Signal::Logs, Some(30)),
         ] {
             let expected = expected.map(|d| nanos(days(d)));
-            assert_eq!(retention.longest(tenant, signal), expected, "{tenant} {signal}");
+            assert_eq!(
+                retention.longest(tenant, signal),
+                expected,
+                "{tenant} {signal}"
+            );
         }
     }
 
     #[test]
     fn a_stream_that_is_kept_longer_is_spared() {
         let retention = Retention {
-            default: SignalRetention { logs: Some(days(30)), ..Default::default() },
+            default: SignalRetention {
+                logs: Some(days(30)),
+                ..Default::default()
+            },
             streams: vec![stream(None, "audit", 365), stream(None, "chatty", 1)],
             ..Default::default()
         };
@@ -171,9 +222,22 @@ mod tests {
                 )
             })
             .collect();
-        assert_eq!(said, [(365, "audit", vec![]), (1, "chatty", vec!["audit"]), (30, "", vec!["audit"])]);
-        let changed = Retention { streams: vec![stream(None, "audit", 366)], ..retention };
-        assert_ne!(rules[0].fingerprint, changed.rules("a", Signal::Logs)[0].fingerprint);
+        assert_eq!(
+            said,
+            [
+                (365, "audit", vec![]),
+                (1, "chatty", vec!["audit"]),
+                (30, "", vec!["audit"])
+            ]
+        );
+        let changed = Retention {
+            streams: vec![stream(None, "audit", 366)],
+            ..retention
+        };
+        assert_ne!(
+            rules[0].fingerprint,
+            changed.rules("a", Signal::Logs)[0].fingerprint
+        );
         assert!(changed.rules("a", Signal::Traces).is_empty());
     }
 }

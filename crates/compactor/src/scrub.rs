@@ -1,8 +1,8 @@
-//! Reads every block once in a period, and notes the damaged ones in the catalog. Compaction leaves those alone, and
-//! the ruler raises an alarm.
+//! Reads every block once in a period, and notes the damaged ones in the catalog. Compaction leaves
+//! those alone, and the ruler raises an alarm.
 //!
-//! The hash of a block's path determines when in the period it is checked, and by which compactor. So the scrub needs
-//! no state.
+//! The hash of a block's path determines when in the period it is checked, and by which compactor.
+//! So the scrub needs no state.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,11 +47,19 @@ impl Scrub<'_> {
         let nodes = Vec::from_iter(catalog.active_nodes("compactor").map(|node| node.id));
         let is_due = |path: &str, period: Duration| {
             let hash = object_hash(path);
-            let round = |time: i64| (i128::from(time) + i128::from(hash)).checked_div(nanos(period).into());
-            round(from) < round(to) && nodes.get(hash as usize % nodes.len().max(1)) == Some(&self.commands.node)
+            let round =
+                |time: i64| (i128::from(time) + i128::from(hash)).checked_div(nanos(period).into());
+            round(from) < round(to)
+                && nodes.get(hash as usize % nodes.len().max(1)) == Some(&self.commands.node)
         };
-        let blocks = catalog.blocks().map(|block| &*block.path).filter(|path| is_due(path, self.options.scrub_period));
-        let damaged = catalog.damaged_blocks().map(|(path, _)| path).filter(|path| is_due(path, AGAIN));
+        let blocks = catalog
+            .blocks()
+            .map(|block| &*block.path)
+            .filter(|path| is_due(path, self.options.scrub_period));
+        let damaged = catalog
+            .damaged_blocks()
+            .map(|(path, _)| path)
+            .filter(|path| is_due(path, AGAIN));
         blocks.chain(damaged).map(str::to_owned).collect()
     }
 
@@ -66,21 +74,35 @@ impl Scrub<'_> {
         let damage = match bonghwa_block::verify(&self.storage.store, path).await {
             Ok(_) => None,
             Err(BlockError::Damaged { what, .. }) => Some(what),
-            Err(BlockError::Store { source: object_store::Error::NotFound { .. }, .. }) => Some("it is missing".into()),
+            Err(BlockError::Store {
+                source: object_store::Error::NotFound { .. },
+                ..
+            }) => Some("it is missing".into()),
             Err(error) => return Err(error.into()),
         };
         metrics::SCRUBBED.inc();
         let catalog = self.commands.view.current();
         let damage = damage.filter(|_| catalog.block(path).is_some());
         if let Some(what) = &damage {
-            tracing::error!(path, what, "a block is damaged: restore it from a backup of the object store");
+            tracing::error!(
+                path,
+                what,
+                "a block is damaged: restore it from a backup of the object store"
+            );
         }
         let is_noted = catalog.damaged_blocks().any(|(noted, _)| noted == path);
-        if is_noted != damage.is_some() && (is_noted || catalog.damaged_blocks().count() < MAX_NOTED) {
-            let note = v1::WriteRecords { records: vec![Catalog::damage_note(path, damage)], ..Default::default() };
+        if is_noted != damage.is_some()
+            && (is_noted || catalog.damaged_blocks().count() < MAX_NOTED)
+        {
+            let note = v1::WriteRecords {
+                records: vec![Catalog::damage_note(path, damage)],
+                ..Default::default()
+            };
             let noted = self.commands.run(Kind::WriteRecords(note)).await?;
-            let noted =
-                noted.map_err(|why| CompactorError::Refused { command: "WriteRecords", message: why.message })?;
+            let noted = noted.map_err(|why| CompactorError::Refused {
+                command: "WriteRecords",
+                message: why.message,
+            })?;
             self.commands.follow(noted.version).await?;
         }
         Ok(())

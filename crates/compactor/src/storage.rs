@@ -15,8 +15,8 @@ use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
 
 use crate::CompactorError;
 
-/// An object store, with its path if it is a local directory. `object_store` does not sync local files. This type does,
-/// because source blocks are deleted after a successful upload.
+/// An object store, with its path if it is a local directory. `object_store` does not sync local
+/// files. This type does, because source blocks are deleted after a successful upload.
 #[derive(Clone)]
 pub struct Storage {
     /// The underlying object store.
@@ -34,21 +34,34 @@ impl Storage {
         let found = on(path, self.store.head(&location)).await?.size;
         if found != expected {
             let source = format!("{found} of {expected} bytes arrived").into();
-            let source = object_store::Error::Generic { store: "torn upload", source };
-            return Err(CompactorError::Store { path: path.to_owned(), source });
+            let source = object_store::Error::Generic {
+                store: "torn upload",
+                source,
+            };
+            return Err(CompactorError::Store {
+                path: path.to_owned(),
+                source,
+            });
         }
-        let Some(root) = self.local_root.clone() else { return Ok(()) };
+        let Some(root) = self.local_root.clone() else {
+            return Ok(());
+        };
         let object = path.to_owned();
         match seam::blocking(move || sync(root, &object)).await {
             Some(synced) => synced,
-            None => Err(CompactorError::Stopped { path: path.to_owned() }),
+            None => Err(CompactorError::Stopped {
+                path: path.to_owned(),
+            }),
         }
     }
 
     /// Deletes an object. A missing object counts as success.
     pub(crate) async fn delete(&self, path: &str) -> Result<(), CompactorError> {
         match on(path, self.store.delete(&Path::from(path))).await {
-            Err(CompactorError::Store { source: object_store::Error::NotFound { .. }, .. }) => Ok(()),
+            Err(CompactorError::Store {
+                source: object_store::Error::NotFound { .. },
+                ..
+            }) => Ok(()),
             done => done,
         }
     }
@@ -61,32 +74,60 @@ impl Storage {
         let memory = InMemory::new();
         for path in paths {
             let location = Path::from(path);
-            let bytes = on(path, async { self.store.get(&location).await?.bytes().await }).await?;
+            let bytes = on(path, async {
+                self.store.get(&location).await?.bytes().await
+            })
+            .await?;
             on(path, memory.put(&location, bytes.into())).await?;
         }
         Ok(Arc::new(memory))
     }
 
-    /// Returns all objects that may be blocks of a signal. The store does not retry a page that is cut off, so this does.
-    pub(crate) fn list(&self, signal: Signal) -> impl Stream<Item = Result<ObjectMeta, CompactorError>> {
+    /// Returns all objects that may be blocks of a signal. The store does not retry a page that is
+    /// cut off, so this does.
+    pub(crate) fn list(
+        &self,
+        signal: Signal,
+    ) -> impl Stream<Item = Result<ObjectMeta, CompactorError>> {
         let prefix = move || Path::from(signal.as_str());
-        let next = move |(mut objects, last): (BoxStream<'static, object_store::Result<ObjectMeta>>, Path)| async move {
+        let next = move |(mut objects, last): (
+            BoxStream<'static, object_store::Result<ObjectMeta>>,
+            Path,
+        )| async move {
             let mut failures = 0;
             loop {
                 match on(signal.as_str(), objects.try_next()).await {
-                    Ok(object) => return Ok(object.map(|object| (object.clone(), (objects, object.location)))),
+                    Ok(object) => {
+                        return Ok(
+                            object.map(|object| (object.clone(), (objects, object.location)))
+                        );
+                    }
                     Err(error) if failures == 3 => return Err(error),
-                    Err(_) => (objects, failures) = (self.store.list_with_offset(Some(&prefix()), &last), failures + 1),
+                    Err(_) => {
+                        (objects, failures) = (
+                            self.store.list_with_offset(Some(&prefix()), &last),
+                            failures + 1,
+                        )
+                    }
                 }
             }
         };
-        Box::pin(stream::try_unfold((self.store.list(Some(&prefix())), prefix()), next))
+        Box::pin(stream::try_unfold(
+            (self.store.list(Some(&prefix())), prefix()),
+            next,
+        ))
     }
 }
 
 /// Adds the object's path to an error. The store itself enforces timeouts.
-async fn on<T>(path: &str, work: impl Future<Output = object_store::Result<T>>) -> Result<T, CompactorError> {
-    work.await.map_err(|source| CompactorError::Store { path: path.to_owned(), source })
+async fn on<T>(
+    path: &str,
+    work: impl Future<Output = object_store::Result<T>>,
+) -> Result<T, CompactorError> {
+    work.await.map_err(|source| CompactorError::Store {
+        path: path.to_owned(),
+        source,
+    })
 }
 
 /// Syncs a file and every folder from it up to the store's root.
@@ -96,7 +137,10 @@ fn sync(root: PathBuf, path: &str) -> Result<(), CompactorError> {
     while let Some(here) = at {
         std::fs::File::open(here)
             .and_then(|f| f.sync_all())
-            .map_err(|source| CompactorError::Sync { path: here.display().to_string(), source })?;
+            .map_err(|source| CompactorError::Sync {
+                path: here.display().to_string(),
+                source,
+            })?;
         if here == root {
             break;
         }

@@ -25,11 +25,17 @@ pub(crate) struct Held {
 
 impl Inflight {
     pub(crate) fn new(limit: usize) -> Self {
-        Inflight { used: Arc::default(), limit }
+        Inflight {
+            used: Arc::default(),
+            limit,
+        }
     }
 
     pub(crate) fn hold(&self) -> Held {
-        Held { inflight: self.clone(), bytes: 0 }
+        Held {
+            inflight: self.clone(),
+            bytes: 0,
+        }
     }
 }
 
@@ -39,7 +45,8 @@ impl Held {
         let before = self.inflight.used.fetch_add(bytes, Ordering::Relaxed);
         self.bytes += bytes;
         metrics::INFLIGHT_BYTES.set((before + bytes) as i64);
-        // Always admit a request if no other request holds memory. Otherwise a large one would be retried forever.
+        // Always admit a request if no other request holds memory. Otherwise a large one would be
+        // retried forever.
         before + bytes <= self.inflight.limit.max(self.bytes)
     }
 }
@@ -63,8 +70,8 @@ pub(crate) enum BodyError {
     Slow(Duration),
 }
 
-/// Reads a body of at most `limit` bytes. It has a timeout, because a stalled body holds memory that other requests
-/// need.
+/// Reads a body of at most `limit` bytes. It has a timeout, because a stalled body holds memory
+/// that other requests need.
 pub(crate) async fn read(
     body: axum::body::Body,
     content_length: Option<u64>,
@@ -73,7 +80,9 @@ pub(crate) async fn read(
     held: &mut Held,
 ) -> Result<Bytes, BodyError> {
     let read = read_parts(body, content_length, limit, timeout / 10, held);
-    seam::timeout(timeout, read).await.unwrap_or(Err(BodyError::Slow(timeout)))
+    seam::timeout(timeout, read)
+        .await
+        .unwrap_or(Err(BodyError::Slow(timeout)))
 }
 
 async fn read_parts(
@@ -88,9 +97,14 @@ async fn read_parts(
     }
     let mut first: Option<Bytes> = None;
     let mut rest = BytesMut::new();
-    while let Some(frame) = seam::timeout(patience, body.frame()).await.map_err(|_| BodyError::Slow(patience))? {
+    while let Some(frame) = seam::timeout(patience, body.frame())
+        .await
+        .map_err(|_| BodyError::Slow(patience))?
+    {
         let frame = frame.map_err(|e| BodyError::Broken(e.to_string()))?;
-        let Ok(data) = frame.into_data() else { continue };
+        let Ok(data) = frame.into_data() else {
+            continue;
+        };
         if !held.grow(data.len()) {
             return Err(BodyError::Overloaded);
         }
@@ -103,12 +117,20 @@ async fn read_parts(
             None => first = Some(data),
             Some(head) => {
                 if rest.is_empty() {
-                    rest.reserve(content_length.map_or(2 * head.len(), |len| len as usize).min(limit));
+                    rest.reserve(
+                        content_length
+                            .map_or(2 * head.len(), |len| len as usize)
+                            .min(limit),
+                    );
                     rest.extend_from_slice(head);
                 }
                 rest.extend_from_slice(&data);
             }
         }
     }
-    Ok(if rest.is_empty() { first.unwrap_or_default() } else { rest.freeze() })
+    Ok(if rest.is_empty() {
+        first.unwrap_or_default()
+    } else {
+        rest.freeze()
+    })
 }

@@ -1,8 +1,8 @@
-//! Keeps counters in memory, by tenant and key, and writes them as samples every few seconds. A key identifies an
-//! operation or an edge of the service graph. See [`bonghwa_wire::derived`].
+//! Keeps counters in memory, by tenant and key, and writes them as samples every few seconds. A key
+//! identifies an operation or an edge of the service graph. See [`bonghwa_wire::derived`].
 //!
-//! Each node counts the spans that it received since it started. A retried request is counted again. A restart shows as
-//! a normal counter reset.
+//! Each node counts the spans that it received since it started. A retried request is counted
+//! again. A restart shows as a normal counter reset.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -29,8 +29,8 @@ pub(crate) const FULL_TENANTS: usize = 10;
 pub struct CountingOptions {
     /// Time between two samples.
     pub interval: Duration,
-    /// Maximum active series per tenant. At this limit, spans that need new series are left out, and a metric reports
-    /// their number.
+    /// Maximum active series per tenant. At this limit, spans that need new series are left out,
+    /// and a metric reports their number.
     pub max_series: usize,
     /// The series of a key are marked stale and removed after this time without new data.
     pub forget_after: Duration,
@@ -66,14 +66,18 @@ pub(crate) struct Samples<C: Counters> {
 
 impl<C: Counters> Counting<C> {
     pub fn new(options: CountingOptions) -> Self {
-        Counting { options, tenants: Mutex::default() }
+        Counting {
+            options,
+            tenants: Mutex::default(),
+        }
     }
 
     pub fn interval(&self) -> Duration {
         self.options.interval
     }
 
-    /// Adds new counts. Returns the number of calls that were not counted because there are too many keys.
+    /// Adds new counts. Returns the number of calls that were not counted because there are too
+    /// many keys.
     pub fn add(&self, tenant: &TenantId, counted: impl IntoIterator<Item = (C::Key, C)>) -> u64 {
         let (now, since) = (seam::now(), seam::unix_nanos());
         let most = (self.options.max_series / C::SERIES).max(1);
@@ -87,7 +91,15 @@ impl<C: Counters> Counting<C> {
                 known.seen = now;
             } else if own.len() < most && all < most.saturating_mul(FULL_TENANTS) {
                 all += 1;
-                own.insert(key, Kept { counts, seen: now, since, told: false });
+                own.insert(
+                    key,
+                    Kept {
+                        counts,
+                        seen: now,
+                        since,
+                        told: false,
+                    },
+                );
             } else {
                 passed_over += counts.calls();
             }
@@ -95,11 +107,14 @@ impl<C: Counters> Counting<C> {
         passed_over
     }
 
-    /// Builds the samples for `time`. Ends the series of keys that have had no new data for too long.
+    /// Builds the samples for `time`. Ends the series of keys that have had no new data for too
+    /// long.
     pub fn samples(&self, time: i64) -> Vec<Samples<C>> {
         let now = seam::now();
-        let zero = time.saturating_sub(i64::try_from(self.options.interval.as_nanos()).unwrap_or(i64::MAX));
-        let ends = |kept: &Kept<C>| now.saturating_duration_since(kept.seen) > self.options.forget_after;
+        let zero = time
+            .saturating_sub(i64::try_from(self.options.interval.as_nanos()).unwrap_or(i64::MAX));
+        let ends =
+            |kept: &Kept<C>| now.saturating_duration_since(kept.seen) > self.options.forget_after;
         let mut samples = Vec::new();
         let mut tenants = self.tenants.lock();
         for (tenant, counted) in tenants.iter_mut() {
@@ -114,9 +129,18 @@ impl<C: Counters> Counting<C> {
                     ends: ends(kept),
                 });
                 let batch = Batch::Metrics(derived::rows(told, &self.options.instance, time));
-                let begin = some.iter().filter(|(_, kept)| !kept.told).map(|(key, _)| (*key).clone()).collect();
-                samples.push(Samples { tenant: tenant.clone(), batch, begin });
-                some.iter_mut().for_each(|(_, kept)| kept.counts.forget_exemplars());
+                let begin = some
+                    .iter()
+                    .filter(|(_, kept)| !kept.told)
+                    .map(|(key, _)| (*key).clone())
+                    .collect();
+                samples.push(Samples {
+                    tenant: tenant.clone(),
+                    batch,
+                    begin,
+                });
+                some.iter_mut()
+                    .for_each(|(_, kept)| kept.counts.forget_exemplars());
             }
             counted.retain(|_, kept| !ends(kept));
         }
@@ -127,7 +151,9 @@ impl<C: Counters> Counting<C> {
     /// Records that the first samples of these keys are stored.
     fn began(&self, tenant: &TenantId, keys: &[C::Key]) {
         let mut tenants = self.tenants.lock();
-        let Some(counted) = tenants.get_mut(tenant) else { return };
+        let Some(counted) = tenants.get_mut(tenant) else {
+            return;
+        };
         for key in keys {
             if let Some(kept) = counted.get_mut(key) {
                 kept.told = true;
@@ -140,12 +166,23 @@ impl Receiver {
     /// Writes the current counts as samples.
     pub(crate) async fn tell<C: Counters>(&self, counting: &Counting<C>) {
         let time = seam::unix_nanos();
-        for (number, Samples { tenant, batch, begin }) in (0u64..).zip(counting.samples(time)) {
+        for (
+            number,
+            Samples {
+                tenant,
+                batch,
+                begin,
+            },
+        ) in (0u64..).zip(counting.samples(time))
+        {
             let mut name = Xxh3::new();
             name.update(C::WHAT.as_bytes());
             name.update(b"\0");
             name.update(counting.options.instance.as_bytes());
-            let name = xxh3_128_with_seed(&name.digest128().to_le_bytes(), time as u64 ^ number.rotate_left(48));
+            let name = xxh3_128_with_seed(
+                &name.digest128().to_le_bytes(),
+                time as u64 ^ number.rotate_left(48),
+            );
             match self.tell_of::<C>(&tenant, name, batch).await {
                 Ok(()) => counting.began(&tenant, &begin),
                 Err(error) => {
@@ -155,7 +192,12 @@ impl Receiver {
         }
     }
 
-    async fn tell_of<C: Counters>(&self, tenant: &TenantId, name: u128, batch: Batch) -> Result<(), ReceiveError> {
+    async fn tell_of<C: Counters>(
+        &self,
+        tenant: &TenantId,
+        name: u128,
+        batch: Batch,
+    ) -> Result<(), ReceiveError> {
         self.append(tenant, name, batch).await?;
         let (now, arrival) = (seam::now(), seam::unix_nanos());
         let mut metadata = C::metadata();
@@ -165,7 +207,12 @@ impl Receiver {
         }
         let name = format!("metadata of {} of {tenant}", C::WHAT);
         let name = xxh3_128_with_seed(name.as_bytes(), MetadataCache::period(arrival));
-        self.append(tenant, name, remote_write::metadata_batch(&metadata, arrival)).await?;
+        self.append(
+            tenant,
+            name,
+            remote_write::metadata_batch(&metadata, arrival),
+        )
+        .await?;
         self.described.remember(tenant, &metadata, now);
         Ok(())
     }
@@ -183,11 +230,17 @@ mod tests {
     /// Builds one span of each of these names.
     fn spans(names: &[&str]) -> span_metrics::Counted {
         let mut batch = SpanBatch::default();
-        batch.common.resources.push(Resource { service_name: "shop".into(), ..Default::default() });
+        batch.common.resources.push(Resource {
+            service_name: "shop".into(),
+            ..Default::default()
+        });
         batch.common.scopes.push(Default::default());
         for name in names {
             let name = batch.common.arena.push(name.as_bytes());
-            batch.push_row(SpanRow { name, ..Default::default() });
+            batch.push_row(SpanRow {
+                name,
+                ..Default::default()
+            });
         }
         batch.common.close_group(0, 0, names.len() as u32);
         span_metrics::count(&batch)
@@ -215,8 +268,16 @@ mod tests {
         let counting = Counting::<Counts>::new(options);
         let tenant = TenantId::default_tenant();
         assert_eq!(counting.add(&tenant, spans(&["a", "b"])), 0);
-        assert_eq!(counting.add(&tenant, spans(&["c", "c", "a"])), 2, "there is no room for c");
-        assert_eq!(counting.add(&TenantId::new("bank").unwrap(), spans(&["c"])), 0, "tenants have their own");
+        assert_eq!(
+            counting.add(&tenant, spans(&["c", "c", "a"])),
+            2,
+            "there is no room for c"
+        );
+        assert_eq!(
+            counting.add(&TenantId::new("bank").unwrap(), spans(&["c"])),
+            0,
+            "tenants have their own"
+        );
 
         // A new series starts with a zero sample, which is sent again until a write succeeds.
         for _ in 0..2 {
@@ -229,7 +290,11 @@ mod tests {
         tokio::time::advance(forget_after).await;
         assert_eq!(counting.add(&tenant, spans(&["b"])), 0);
         tokio::time::advance(Duration::from_secs(1)).await;
-        let stale = values(&counting).0.iter().filter(|value| **value == STALE_NAN).count();
+        let stale = values(&counting)
+            .0
+            .iter()
+            .filter(|value| **value == STALE_NAN)
+            .count();
         assert_eq!(stale, 2 * series, "nothing came of two of them");
         assert_eq!(values(&counting).0.len(), series);
     }

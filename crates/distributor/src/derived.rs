@@ -1,4 +1,5 @@
-//! Metrics derived from acked spans: span metrics ([`span_metrics`]) and the service graph ([`service_graph`]).
+//! Metrics derived from acked spans: span metrics ([`span_metrics`]) and the service graph
+//! ([`service_graph`]).
 
 use std::sync::Arc;
 
@@ -18,7 +19,8 @@ pub const OPERATION_SERIES: usize = span_metrics::Counts::SERIES;
 /// The number of series per edge of the service graph.
 pub const EDGE_SERIES: usize = service_graph::Counts::SERIES;
 
-/// The span metrics and service graph data of one request. They are added to the counters only after the ack.
+/// The span metrics and service graph data of one request. They are added to the counters only
+/// after the ack.
 #[derive(Default)]
 pub(crate) struct Uncounted {
     spans: Option<Counted>,
@@ -28,10 +30,18 @@ pub(crate) struct Uncounted {
 impl Receiver {
     /// Computes the counts for a request's spans, but does not add them to the counters yet.
     pub(crate) fn uncounted(&self, batch: &Batch) -> Uncounted {
-        let Batch::Traces(spans) = batch else { return Uncounted::default() };
+        let Batch::Traces(spans) = batch else {
+            return Uncounted::default();
+        };
         Uncounted {
-            spans: self.span_metrics.is_some().then(|| span_metrics::count(spans)),
-            graph: self.service_graph.as_ref().map(|graph| service_graph::find(spans, graph.peer_attributes())),
+            spans: self
+                .span_metrics
+                .is_some()
+                .then(|| span_metrics::count(spans)),
+            graph: self
+                .service_graph
+                .as_ref()
+                .map(|graph| service_graph::find(spans, graph.peer_attributes())),
         }
     }
 
@@ -40,7 +50,9 @@ impl Receiver {
         if let (Some(span_metrics), Some(counted)) = (&self.span_metrics, uncounted.spans) {
             let passed_over = span_metrics.add(tenant, counted);
             if passed_over > 0 {
-                metrics::UNCOUNTED_SPANS.with_label_values(&[&self.labels.of(tenant)]).inc_by(passed_over);
+                metrics::UNCOUNTED_SPANS
+                    .with_label_values(&[&self.labels.of(tenant)])
+                    .inc_by(passed_over);
             }
         }
         if let (Some(graph), Some(found)) = (&self.service_graph, uncounted.graph) {
@@ -51,21 +63,27 @@ impl Receiver {
 
     pub(crate) fn passed_over_requests(&self, tenant: &TenantId, passed_over: u64) {
         if passed_over > 0 {
-            metrics::UNCOUNTED_REQUESTS.with_label_values(&[&self.labels.of(tenant)]).inc_by(passed_over);
+            metrics::UNCOUNTED_REQUESTS
+                .with_label_values(&[&self.labels.of(tenant)])
+                .inc_by(passed_over);
         }
     }
 
     /// Periodically writes the enabled span-derived metrics, until the future is dropped.
     pub async fn write_span_metrics(self: Arc<Self>) {
         let spans = async {
-            let Some(span_metrics) = &self.span_metrics else { return };
+            let Some(span_metrics) = &self.span_metrics else {
+                return;
+            };
             loop {
                 seam::sleep(span_metrics.interval()).await;
                 self.tell(span_metrics).await;
             }
         };
         let graph = async {
-            let Some(graph) = &self.service_graph else { return };
+            let Some(graph) = &self.service_graph else {
+                return;
+            };
             loop {
                 seam::sleep(graph.counting().interval()).await;
                 self.tell_of_graph().await;
@@ -83,7 +101,9 @@ impl Receiver {
     }
 
     async fn tell_of_graph(&self) {
-        let Some(graph) = &self.service_graph else { return };
+        let Some(graph) = &self.service_graph else {
+            return;
+        };
         for (tenant, passed_over) in graph.expire() {
             self.passed_over_requests(&tenant, passed_over);
         }

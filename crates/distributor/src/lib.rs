@@ -1,10 +1,11 @@
-//! The distributor receives writes in OTLP and the other protocols, and checks the limits. It splits the data by tenant
-//! and service, and sends each part to the leader of its partition. It acks a request after all those leaders have
-//! acked.
+//! The distributor receives writes in OTLP and the other protocols, and checks the limits. It
+//! splits the data by tenant and service, and sends each part to the leader of its partition. It
+//! acks a request after all those leaders have acked.
 //!
-//! A write passes through these functions in order: [`http::router`] (which includes `remote_write`) or
-//! [`grpc::router`] -> `receive::Receiver::receive` -> `limits::Limits::admit` -> `wire::decode` ->
-//! `route::Router::split` -> `protocol::IngesterClient::append`.
+//! A write passes through these functions in order: [`http::router`] (which includes
+//! `remote_write`) or [`grpc::router`] -> `receive::Receiver::receive` ->
+//! `limits::Limits::admit` -> `wire::decode` -> `route::Router::split` ->
+//! `protocol::IngesterClient::append`.
 
 mod active;
 mod body;

@@ -1,4 +1,5 @@
-//! Lets the scraper and the ruler write samples in the remote write format, by a function call instead of HTTP.
+//! Lets the scraper and the ruler write samples in the remote write format, by a function call
+//! instead of HTTP.
 
 use std::time::Duration;
 
@@ -25,10 +26,18 @@ pub struct Taken {
 impl From<Outcome> for Taken {
     fn from(outcome: Outcome) -> Self {
         match outcome.passed_over {
-            None => Taken { lost: outcome.rejected, message: outcome.message, passed_over: false },
+            None => Taken {
+                lost: outcome.rejected,
+                message: outcome.message,
+                passed_over: false,
+            },
             Some(message) => {
                 let lost = outcome.written.samples + outcome.written.histograms;
-                Taken { lost, message, passed_over: true }
+                Taken {
+                    lost,
+                    message,
+                    passed_over: true,
+                }
             }
         }
     }
@@ -47,9 +56,10 @@ pub struct WriteError {
 }
 
 impl Receiver {
-    /// Writes an uncompressed `io.prometheus.write.v2.Request`. On `Ok`, all samples are durable and readable, except
-    /// those reported as lost. `key` is an idempotency key: a message that repeats an earlier key is not stored.
-    /// `source` becomes the `protocol` label of the request counter.
+    /// Writes an uncompressed `io.prometheus.write.v2.Request`. On `Ok`, all samples are durable
+    /// and readable, except those reported as lost. `key` is an idempotency key: a message that
+    /// repeats an earlier key is not stored. `source` becomes the `protocol` label of the request
+    /// counter.
     pub async fn write(
         &self,
         source: &str,
@@ -67,14 +77,23 @@ impl Receiver {
             framed: false,
             key: Some(key),
         };
-        let received = self.receive(request).await.map_err(|error| describe(&error));
-        let status = received.as_ref().map_or_else(|(status, ..)| *status, |_| http::StatusCode::OK);
-        metrics::REQUESTS.with_label_values(&[Signal::Metrics.as_str(), source, status.as_str()]).inc();
-        received.map(Taken::from).map_err(|(status, after, message)| WriteError {
-            retry: status.is_server_error() || matches!(status.as_u16(), 408 | 429),
-            after,
-            message,
-        })
+        let received = self
+            .receive(request)
+            .await
+            .map_err(|error| describe(&error));
+        let status = received
+            .as_ref()
+            .map_or_else(|(status, ..)| *status, |_| http::StatusCode::OK);
+        metrics::REQUESTS
+            .with_label_values(&[Signal::Metrics.as_str(), source, status.as_str()])
+            .inc();
+        received
+            .map(Taken::from)
+            .map_err(|(status, after, message)| WriteError {
+                retry: status.is_server_error() || matches!(status.as_u16(), 408 | 429),
+                after,
+                message,
+            })
     }
 }
 
@@ -86,10 +105,37 @@ mod tests {
 
     #[test]
     fn what_another_replica_sends_counts_as_lost() {
-        let written = Written { samples: 3, histograms: 1, ..Default::default() };
-        let outcome = Outcome { written, rejected: 2, message: "too old".into(), ..Default::default() };
-        assert_eq!(Taken::from(outcome), Taken { lost: 2, message: "too old".into(), passed_over: false });
-        let outcome = Outcome { written, passed_over: Some("b is elected".into()), ..Default::default() };
-        assert_eq!(Taken::from(outcome), Taken { lost: 4, message: "b is elected".into(), passed_over: true });
+        let written = Written {
+            samples: 3,
+            histograms: 1,
+            ..Default::default()
+        };
+        let outcome = Outcome {
+            written,
+            rejected: 2,
+            message: "too old".into(),
+            ..Default::default()
+        };
+        assert_eq!(
+            Taken::from(outcome),
+            Taken {
+                lost: 2,
+                message: "too old".into(),
+                passed_over: false
+            }
+        );
+        let outcome = Outcome {
+            written,
+            passed_over: Some("b is elected".into()),
+            ..Default::default()
+        };
+        assert_eq!(
+            Taken::from(outcome),
+            Taken {
+                lost: 4,
+                message: "b is elected".into(),
+                passed_over: true
+            }
+        );
     }
 }

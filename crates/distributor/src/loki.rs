@@ -15,17 +15,29 @@ use crate::metrics;
 use crate::receive::{Message, Receiver, Request};
 use crate::remote_write::{failure, success};
 
-/// Handles a push and responds like Loki, with 204 on success. If some entries are invalid, it stores the valid ones
-/// and responds with 400 and the reason.
-pub(crate) async fn push(State(receiver): State<Arc<Receiver>>, headers: HeaderMap, body: Body) -> Response {
-    let text = |name| headers.get(name).and_then(|v| v.to_str().ok()).unwrap_or_default();
+/// Handles a push and responds like Loki, with 204 on success. If some entries are invalid, it
+/// stores the valid ones and responds with 400 and the reason.
+pub(crate) async fn push(
+    State(receiver): State<Arc<Receiver>>,
+    headers: HeaderMap,
+    body: Body,
+) -> Response {
+    let text = |name| {
+        headers
+            .get(name)
+            .and_then(|v| v.to_str().ok())
+            .unwrap_or_default()
+    };
     let answer = async {
         let format = match text(header::CONTENT_TYPE) {
             "" => Format::Protobuf,
             name => Format::parse(name).map_err(|e| describe(&e.into()))?,
         };
-        let encoding = match Encoding::parse(text(header::CONTENT_ENCODING)).map_err(|e| describe(&e.into()))? {
-            // Loki's protobuf always uses snappy. Only some clients also declare it in Content-Encoding.
+        let encoding = match Encoding::parse(text(header::CONTENT_ENCODING))
+            .map_err(|e| describe(&e.into()))?
+        {
+            // Loki's protobuf always uses snappy. Only some clients also declare it in
+            // Content-Encoding.
             Encoding::Snappy if format == Format::Protobuf => Encoding::Identity,
             encoding => encoding,
         };
@@ -45,6 +57,8 @@ pub(crate) async fn push(State(receiver): State<Arc<Receiver>>, headers: HeaderM
         Ok(outcome) => success(&outcome),
         Err((status, retry_after, message)) => failure(status, retry_after, &message),
     };
-    metrics::REQUESTS.with_label_values(&[Signal::Logs.as_str(), "loki", response.status().as_str()]).inc();
+    metrics::REQUESTS
+        .with_label_values(&[Signal::Logs.as_str(), "loki", response.status().as_str()])
+        .inc();
     response
 }

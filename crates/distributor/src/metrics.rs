@@ -7,7 +7,8 @@ use prometheus::{IntCounterVec, IntGauge, opts};
 fn counters(opts: prometheus::Opts, labels: &[&str]) -> IntCounterVec {
     match IntCounterVec::new(opts, labels) {
         Ok(metric) => {
-            // Ignore the error for a duplicate name, because only this file registers these metrics.
+            // Ignore the error for a duplicate name, because only this file registers these
+            // metrics.
             let _ = prometheus::register(Box::new(metric.clone()));
             metric
         }
@@ -26,21 +27,36 @@ fn gauge(opts: prometheus::Opts) -> IntGauge {
 }
 
 pub(crate) static REQUESTS: LazyLock<IntCounterVec> = LazyLock::new(|| {
-    let opts = opts!("bonghwa_distributor_requests_total", "Export requests by signal, protocol and status");
+    let opts = opts!(
+        "bonghwa_distributor_requests_total",
+        "Export requests by signal, protocol and status"
+    );
     counters(opts, &["signal", "protocol", "status"])
 });
 
 pub(crate) static RECEIVED_BYTES: LazyLock<IntCounterVec> = LazyLock::new(|| {
-    counters(opts!("bonghwa_distributor_received_bytes_total", "Decompressed bytes received"), &["tenant", "signal"])
+    counters(
+        opts!(
+            "bonghwa_distributor_received_bytes_total",
+            "Decompressed bytes received"
+        ),
+        &["tenant", "signal"],
+    )
 });
 
 pub(crate) static RECEIVED_ITEMS: LazyLock<IntCounterVec> = LazyLock::new(|| {
-    let opts = opts!("bonghwa_distributor_received_items_total", "Log records, points and spans acked");
+    let opts = opts!(
+        "bonghwa_distributor_received_items_total",
+        "Log records, points and spans acked"
+    );
     counters(opts, &["tenant", "signal"])
 });
 
 pub(crate) static DISCARDED: LazyLock<IntCounterVec> = LazyLock::new(|| {
-    let opts = opts!("bonghwa_distributor_discarded_items_total", "Log records, points and spans rejected, by reason");
+    let opts = opts!(
+        "bonghwa_distributor_discarded_items_total",
+        "Log records, points and spans rejected, by reason"
+    );
     counters(opts, &["tenant", "signal", "reason"])
 });
 
@@ -83,10 +99,17 @@ pub(crate) static GRAPH_QUEUED: LazyLock<IntGauge> = LazyLock::new(|| {
 });
 
 pub(crate) static INFLIGHT_BYTES: LazyLock<IntGauge> = LazyLock::new(|| {
-    gauge(opts!("bonghwa_distributor_inflight_bytes", "Request bytes held in memory, compressed and decompressed"))
+    gauge(opts!(
+        "bonghwa_distributor_inflight_bytes",
+        "Request bytes held in memory, compressed and decompressed"
+    ))
 });
 
 pub(crate) static IN_1970: LazyLock<IntCounterVec> = LazyLock::new(|| {
-    let help = "Items stored with a time in January 1970, which was probably sent in the wrong unit";
-    counters(opts!("bonghwa_distributor_suspect_timestamps_total", help), &["tenant", "signal"])
+    let help =
+        "Items stored with a time in January 1970, which was probably sent in the wrong unit";
+    counters(
+        opts!("bonghwa_distributor_suspect_timestamps_total", help),
+        &["tenant", "signal"],
+    )
 });

@@ -1,8 +1,8 @@
-//! Handles a write request of any protocol: checks the limits, decodes the request, splits it by partition and appends
-//! the parts.
+//! Handles a write request of any protocol: checks the limits, decodes the request, splits it by
+//! partition and appends the parts.
 //!
-//! A request above 16 MiB is appended in chunks, so that each fits into a message between nodes. If such a request
-//! fails, queries may already see some of its chunks before the sender retries.
+//! A request above 16 MiB is appended in chunks, so that each fits into a message between nodes. If
+//! such a request fails, queries may already see some of its chunks before the sender retries.
 
 use std::fmt;
 use std::sync::Arc;
@@ -33,7 +33,8 @@ use crate::route::{Part, Router};
 use crate::service_graph::{ServiceGraph, ServiceGraphOptions};
 use crate::{CountingOptions, TenantLimits, metrics};
 
-/// A request above this size is appended in chunks, so that each chunk fits into a message between nodes.
+/// A request above this size is appended in chunks, so that each chunk fits into a message between
+/// nodes.
 const PIECE_BYTES: usize = 16 << 20;
 
 /// Configuration of the distributor.
@@ -59,8 +60,8 @@ pub struct Options {
     pub max_age: MaxAge,
     /// How high-availability Prometheus replicas are identified and elected.
     pub replicas: ReplicaOptions,
-    /// An instance that pushes OTLP metrics gets a heartbeat (`up`) if its newest point is at most this old. `None`
-    /// turns heartbeats off.
+    /// An instance that pushes OTLP metrics gets a heartbeat (`up`) if its newest point is at most
+    /// this old. `None` turns heartbeats off.
     pub heartbeats: Option<Duration>,
     /// The fields of log bodies that are copied into attributes.
     pub log_fields: Vec<String>,
@@ -91,8 +92,8 @@ impl Default for Options {
     }
 }
 
-/// The maximum age of an incoming record by tenant and signal, in nanoseconds. Compaction would drop older records,
-/// because they are past retention. `None` allows any age.
+/// The maximum age of an incoming record by tenant and signal, in nanoseconds. Compaction would
+/// drop older records, because they are past retention. `None` allows any age.
 #[derive(Clone)]
 pub struct MaxAge(Arc<AgeOf>);
 
@@ -132,8 +133,8 @@ pub(crate) struct Request {
     pub content_length: Option<u64>,
     /// Whether the body starts with gRPC's message prefix.
     pub framed: bool,
-    /// The caller's idempotency key, which lets a retried request be stored only once. Without a key, the body's bytes
-    /// identify the request.
+    /// The caller's idempotency key, which lets a retried request be stored only once. Without a
+    /// key, the body's bytes identify the request.
     pub key: Option<Bytes>,
 }
 
@@ -156,7 +157,12 @@ pub(crate) enum Message {
 
 impl Message {
     /// Decodes a request. Only remote write requests yield metadata and counts of written items.
-    fn decode(self, signal: Signal, bytes: &[u8], options: &DecodeOptions) -> Result<Received, WireError> {
+    fn decode(
+        self,
+        signal: Signal,
+        bytes: &[u8],
+        options: &DecodeOptions,
+    ) -> Result<Received, WireError> {
         let decoded = match self {
             Message::Otlp(format) => bonghwa_wire::decode_as(format, signal, bytes, options)?,
             Message::Loki(format) => bonghwa_wire::loki::decode(format, bytes, options)?,
@@ -165,12 +171,22 @@ impl Message {
             Message::Zipkin(format) => bonghwa_wire::zipkin::decode(format, bytes, options)?,
             Message::RemoteWrite(version) => return remote_write::decode(version, bytes, options),
         };
-        Ok(Received { decoded, written: Written::default(), metadata: Vec::new(), replica: None })
+        Ok(Received {
+            decoded,
+            written: Written::default(),
+            metadata: Vec::new(),
+            replica: None,
+        })
     }
 
-    /// Returns the compression that the protocol itself requires, in addition to any Content-Encoding.
+    /// Returns the compression that the protocol itself requires, in addition to any
+    /// Content-Encoding.
     fn encoding(self) -> Encoding {
-        if matches!(self, Message::Loki(Format::Protobuf)) { Encoding::Snappy } else { Encoding::Identity }
+        if matches!(self, Message::Loki(Format::Protobuf)) {
+            Encoding::Snappy
+        } else {
+            Encoding::Identity
+        }
     }
 }
 
@@ -204,7 +220,9 @@ pub(crate) enum ReceiveError {
     NoPartition(Signal),
     #[error(transparent)]
     Append(RpcError),
-    #[error("whether the samples of this replica are to be taken cannot be decided now ({0}): send them again")]
+    #[error(
+        "whether the samples of this replica are to be taken cannot be decided now ({0}): send them again"
+    )]
     Election(RpcError),
 }
 
@@ -212,8 +230,8 @@ pub(crate) enum ReceiveError {
 pub struct Receiver {
     pub(crate) options: Options,
     pub(crate) inflight: Inflight,
-    /// Permits for decompressing large bodies. Only a few run at once, because the decompressed size is unknown in
-    /// advance.
+    /// Permits for decompressing large bodies. Only a few run at once, because the decompressed
+    /// size is unknown in advance.
     large: Semaphore,
     pub(crate) labels: TenantLabels,
     limits: Limits,
@@ -252,27 +270,52 @@ impl Receiver {
         })
     }
 
-    /// Handles a write request. After `Ok`, all records that were not rejected are durable and readable.
+    /// Handles a write request. After `Ok`, all records that were not rejected are durable and
+    /// readable.
     pub(crate) async fn receive(&self, request: Request) -> Result<Outcome, ReceiveError> {
         let (signal, tenant, key) = (request.signal, request.tenant, request.key);
         let mut held = self.inflight.hold();
-        let limit = self.options.max_body_bytes + if request.framed { crate::grpc::PREFIX } else { 0 };
-        let body = crate::body::read(request.body, request.content_length, limit, self.options.body_timeout, &mut held)
-            .await?;
-        let (message, compressed) = if request.framed { crate::grpc::unframe(&body)? } else { (&body[..], true) };
-        let encoding = if compressed { request.encoding } else { Encoding::Identity };
-        // Reject an empty remote write body. A valid body is never empty, because snappy always writes a length prefix.
+        let limit = self.options.max_body_bytes
+            + if request.framed {
+                crate::grpc::PREFIX
+            } else {
+                0
+            };
+        let body = crate::body::read(
+            request.body,
+            request.content_length,
+            limit,
+            self.options.body_timeout,
+            &mut held,
+        )
+        .await?;
+        let (message, compressed) = if request.framed {
+            crate::grpc::unframe(&body)?
+        } else {
+            (&body[..], true)
+        };
+        let encoding = if compressed {
+            request.encoding
+        } else {
+            Encoding::Identity
+        };
+        // Reject an empty remote write body. A valid body is never empty, because snappy always
+        // writes a length prefix.
         if message.is_empty() && matches!(request.message, Message::RemoteWrite(_)) {
             return Err(ReceiveError::Empty);
         }
-        // Decoding a large body must not block the other requests on this thread. The threshold is lower for compressed
-        // bodies, because they expand.
+        // Decoding a large body must not block the other requests on this thread. The threshold is
+        // lower for compressed bodies, because they expand.
         let plain = [encoding, request.message.encoding()] == [Encoding::Identity; 2];
         let large = message.len() > if plain { 256 << 10 } else { 32 << 10 };
         let rates = self.rates(&tenant);
         let mut decode = || {
             let message = decompress(encoding, message, self.options.max_decompressed_bytes)?;
-            let message = decompress(request.message.encoding(), &message, self.options.max_decompressed_bytes)?;
+            let message = decompress(
+                request.message.encoding(),
+                &message,
+                self.options.max_decompressed_bytes,
+            )?;
             if !held.grow(message.len()) {
                 return Err(ReceiveError::Body(BodyError::Overloaded));
             }
@@ -282,13 +325,24 @@ impl Receiver {
             metrics::RECEIVED_BYTES
                 .with_label_values(&[&self.labels.of(&tenant), signal.as_str()])
                 .inc_by(message.len() as u64);
-            let replicas = rates.accept_ha_samples.then(|| self.options.replicas.labels.clone());
-            let (now_ns, max_age_ns) = (seam::unix_nanos(), self.options.max_age.of(&tenant, signal));
+            let replicas = rates
+                .accept_ha_samples
+                .then(|| self.options.replicas.labels.clone());
+            let (now_ns, max_age_ns) =
+                (seam::unix_nanos(), self.options.max_age.of(&tenant, signal));
             let labels = limits::of_labels(&rates, self.options.decode.labels);
-            let options = DecodeOptions { now_ns, max_age_ns, replicas, labels, ..self.options.decode.clone() };
+            let options = DecodeOptions {
+                now_ns,
+                max_age_ns,
+                replicas,
+                labels,
+                ..self.options.decode.clone()
+            };
             let name = request_name(&tenant, signal, key.as_deref().unwrap_or(&message));
             let mut received = request.message.decode(signal, &message, &options)?;
-            received.metadata.retain(|metadata| self.described.is_new(&tenant, metadata, seam::now()));
+            received
+                .metadata
+                .retain(|metadata| self.described.is_new(&tenant, metadata, seam::now()));
             Ok((name, received))
         };
         let (name, received) = if large {
@@ -299,37 +353,72 @@ impl Receiver {
             decode()?
         };
         drop(body);
-        let Received { mut decoded, mut written, metadata, replica } = received;
+        let Received {
+            mut decoded,
+            mut written,
+            metadata,
+            replica,
+        } = received;
         if let Some(replica) = replica {
-            let elected = self.replicas.elected(&tenant, &replica).await.map_err(|error| match error.kind {
-                RpcErrorKind::Invalid => ReceiveError::Append(error),
-                _ => ReceiveError::Election(error),
-            })?;
+            let elected = self
+                .replicas
+                .elected(&tenant, &replica)
+                .await
+                .map_err(|error| match error.kind {
+                    RpcErrorKind::Invalid => ReceiveError::Append(error),
+                    _ => ReceiveError::Election(error),
+                })?;
             if elected != replica.name {
                 let rows = decoded.batch.rows() as u64;
-                metrics::DEDUPLICATED.with_label_values(&[&self.labels.of(&tenant)]).inc_by(rows);
+                metrics::DEDUPLICATED
+                    .with_label_values(&[&self.labels.of(&tenant)])
+                    .inc_by(rows);
                 let passed_over = Some(replicas::passed_over(&replica, &elected));
-                return Ok(Outcome { written, passed_over, ..Default::default() });
+                return Ok(Outcome {
+                    written,
+                    passed_over,
+                    ..Default::default()
+                });
             }
         }
         if Limits::counts_items(signal) {
-            let (cost, is_remote_write) =
-                (decoded.batch.rows() + metadata.len(), matches!(request.message, Message::RemoteWrite(_)));
+            let (cost, is_remote_write) = (
+                decoded.batch.rows() + metadata.len(),
+                matches!(request.message, Message::RemoteWrite(_)),
+            );
             if let Err(limited) = self.admit(&tenant, signal, cost)
-                && !(is_remote_write && self.limits.admit_overdue(&tenant, name, cost as f64, seam::now()))
+                && !(is_remote_write
+                    && self
+                        .limits
+                        .admit_overdue(&tenant, name, cost as f64, seam::now()))
             {
                 return Err(limited);
             }
         }
-        self.active.keep(&tenant, rates.metrics_active_series, &mut decoded, &mut written, seam::now());
-        let heartbeats = self.options.heartbeats.filter(|_| matches!(request.message, Message::Otlp(_)));
+        self.active.keep(
+            &tenant,
+            rates.metrics_active_series,
+            &mut decoded,
+            &mut written,
+            seam::now(),
+        );
+        let heartbeats = self
+            .options
+            .heartbeats
+            .filter(|_| matches!(request.message, Message::Otlp(_)));
         let outcome = self.accept(&tenant, name, decoded, heartbeats).await?;
         if !metadata.is_empty() {
-            // Append metadata as a separate request, so that it does not change the samples' deduplication id. The
-            // metadata's id changes every hour, so that an identical request can store it again.
+            // Append metadata as a separate request, so that it does not change the samples'
+            // deduplication id. The metadata's id changes every hour, so that an identical request
+            // can store it again.
             let arrival = seam::unix_nanos();
             let name = xxh3_128_with_seed(&name.to_le_bytes(), MetadataCache::period(arrival));
-            self.append(&tenant, name, remote_write::metadata_batch(&metadata, arrival)).await?;
+            self.append(
+                &tenant,
+                name,
+                remote_write::metadata_batch(&metadata, arrival),
+            )
+            .await?;
             self.described.remember(&tenant, &metadata, seam::now());
         }
         Ok(Outcome { written, ..outcome })
@@ -337,16 +426,21 @@ impl Receiver {
 
     /// Returns the limits that currently apply to a tenant.
     fn rates(&self, tenant: &TenantId) -> TenantRates {
-        *self.limits.of(tenant, self.view.current().tenant_limits(tenant))
+        *self
+            .limits
+            .of(tenant, self.view.current().tenant_limits(tenant))
     }
 
     fn admit(&self, tenant: &TenantId, signal: Signal, cost: usize) -> Result<(), ReceiveError> {
         let catalog = self.view.current();
         let given = catalog.tenant_limits(tenant);
-        self.limits.admit(tenant, given, signal, cost as f64, seam::now()).map_err(ReceiveError::Limited)
+        self.limits
+            .admit(tenant, given, signal, cost as f64, seam::now())
+            .map_err(ReceiveError::Limited)
     }
 
-    /// Counts and appends the decoded records. Adds heartbeats for senders whose points are recent enough.
+    /// Counts and appends the decoded records. Adds heartbeats for senders whose points are recent
+    /// enough.
     async fn accept(
         &self,
         tenant: &TenantId,
@@ -362,18 +456,31 @@ impl Receiver {
                 .inc_by(rejection.count);
         }
         if let in_1970 @ 1.. = decoded.in_1970() {
-            metrics::IN_1970.with_label_values(&[&self.labels.of(tenant), signal.as_str()]).inc_by(in_1970);
+            metrics::IN_1970
+                .with_label_values(&[&self.labels.of(tenant), signal.as_str()])
+                .inc_by(in_1970);
         }
-        let outcome = Outcome { rejected: decoded.rejected, message: decoded.message(), ..Default::default() };
+        let outcome = Outcome {
+            rejected: decoded.rejected,
+            message: decoded.message(),
+            ..Default::default()
+        };
         let rows = decoded.batch.rows() as u64;
         if rows > 0 {
-            if let (Batch::Logs(logs), fields @ [_, ..]) = (&mut decoded.batch, &self.options.log_fields[..]) {
+            if let (Batch::Logs(logs), fields @ [_, ..]) =
+                (&mut decoded.batch, &self.options.log_fields[..])
+            {
                 seam::in_place(|| crate::log_fields::promote(logs, fields));
             }
-            let name = if decoded.rejected > 0 { name_of_kept(name, &decoded.batch) } else { name };
+            let name = if decoded.rejected > 0 {
+                name_of_kept(name, &decoded.batch)
+            } else {
+                name
+            };
             let pieces = decoded.batch.heap_bytes().div_ceil(PIECE_BYTES);
             if let Some(max_age) = heartbeats {
-                // Heartbeats are added by the server, so they affect neither the tenant's limits nor deduplication ids.
+                // Heartbeats are added by the server, so they affect neither the tenant's limits
+                // nor deduplication ids.
                 let max_age = i64::try_from(max_age.as_nanos()).unwrap_or(i64::MAX);
                 heartbeat::add(&mut decoded.batch, seam::unix_nanos(), max_age);
             }
@@ -381,34 +488,59 @@ impl Receiver {
             if pieces <= 1 {
                 self.append(tenant, name, decoded.batch).await?;
             } else {
-                // Include the accepted rows' timestamps in the deduplication id. A retry may reject different rows and
-                // so get different chunks, which must not be dropped as duplicates.
+                // Include the accepted rows' timestamps in the deduplication id. A retry may reject
+                // different rows and so get different chunks, which must not be dropped as
+                // duplicates.
                 let times = (0..rows as usize).map(|row| decoded.batch.times()[row] as u64);
-                let name = times.fold(name, |name, time| xxh3_128_with_seed(&name.to_le_bytes(), time));
+                let name = times.fold(name, |name, time| {
+                    xxh3_128_with_seed(&name.to_le_bytes(), time)
+                });
                 let all = Vec::from_iter(0..decoded.batch.rows() as u32);
                 for (number, piece) in (1..).zip(all.chunks((rows as usize).div_ceil(pieces))) {
-                    self.append(tenant, name ^ number, seam::in_place(|| decoded.batch.take(piece))).await?;
+                    self.append(
+                        tenant,
+                        name ^ number,
+                        seam::in_place(|| decoded.batch.take(piece)),
+                    )
+                    .await?;
                 }
             }
             self.count_spans(tenant, uncounted);
-            metrics::RECEIVED_ITEMS.with_label_values(&[&self.labels.of(tenant), signal.as_str()]).inc_by(rows);
+            metrics::RECEIVED_ITEMS
+                .with_label_values(&[&self.labels.of(tenant), signal.as_str()])
+                .inc_by(rows);
         }
         Ok(outcome)
     }
 
-    /// Appends all parts of a batch. If a partition was sealed meanwhile, its part is routed again with the newer ring.
-    pub(crate) async fn append(&self, tenant: &TenantId, name: u128, batch: Batch) -> Result<(), ReceiveError> {
+    /// Appends all parts of a batch. If a partition was sealed meanwhile, its part is routed again
+    /// with the newer ring.
+    pub(crate) async fn append(
+        &self,
+        tenant: &TenantId,
+        name: u128,
+        batch: Batch,
+    ) -> Result<(), ReceiveError> {
         let deadline = seam::now() + self.options.append_timeout;
         let signal = batch.signal();
         let mut left = vec![(name, batch)];
         loop {
             let catalog = self.view.current();
-            let shard = self.limits.of(tenant, catalog.tenant_limits(tenant)).shuffle_shard as usize;
+            let shard = self
+                .limits
+                .of(tenant, catalog.tenant_limits(tenant))
+                .shuffle_shard as usize;
             let mut appends = Vec::new();
             for (name, batch) in left {
-                let parts = self.router.split(&catalog, tenant, shard, batch, seam::now());
+                let parts = self
+                    .router
+                    .split(&catalog, tenant, shard, batch, seam::now());
                 let parts = parts.ok_or(ReceiveError::NoPartition(signal))?;
-                appends.extend(parts.into_iter().map(|part| self.append_part(tenant, name, part, deadline)));
+                appends.extend(
+                    parts
+                        .into_iter()
+                        .map(|part| self.append_part(tenant, name, part, deadline)),
+                );
             }
             // Wait for all appends, because a cancelled part might still be stored.
             let results = join_all(appends).await;
@@ -429,15 +561,19 @@ impl Receiver {
                 Some((true, error)) => {
                     let left = deadline.saturating_duration_since(seam::now());
                     let newer = |newer: &Catalog| newer.version() > catalog.version();
-                    self.view.wait_for(left, newer).await.map_err(|_| ReceiveError::Append(error))?;
+                    self.view
+                        .wait_for(left, newer)
+                        .await
+                        .map_err(|_| ReceiveError::Append(error))?;
                 }
                 Some((false, error)) => return Err(ReceiveError::Append(error)),
             }
         }
     }
 
-    /// Sends a part to its partition's leader, with a deduplication id derived from the request's. The client retries
-    /// unanswered calls, and the partition stores the part once. Returns the part if it was not stored.
+    /// Sends a part to its partition's leader, with a deduplication id derived from the request's.
+    /// The client retries unanswered calls, and the partition stores the part once. Returns the
+    /// part if it was not stored.
     async fn append_part(
         &self,
         tenant: &TenantId,
@@ -452,20 +588,26 @@ impl Receiver {
             let leader = self.directory.leader_of(&part.partition)?;
             leader.append(&part.partition, tenant, encoded).await
         };
-        let result = match seam::timeout(deadline.saturating_duration_since(seam::now()), append).await {
-            Ok(result) => result,
-            Err(_) => {
-                let waited = self.options.append_timeout;
-                let message = format!("partition {} did not ack within {waited:?}; it may still", part.partition);
-                Err(RpcError::timeout(message))
-            }
-        };
-        result.map(drop).map_err(|error| (name, Arc::unwrap_or_clone(batch), error))
+        let result =
+            match seam::timeout(deadline.saturating_duration_since(seam::now()), append).await {
+                Ok(result) => result,
+                Err(_) => {
+                    let waited = self.options.append_timeout;
+                    let message = format!(
+                        "partition {} did not ack within {waited:?}; it may still",
+                        part.partition
+                    );
+                    Err(RpcError::timeout(message))
+                }
+            };
+        result
+            .map(drop)
+            .map_err(|error| (name, Arc::unwrap_or_clone(batch), error))
     }
 }
 
-/// Returns whether the append failed because the partition is leaving or has left the ring. In that case, the data was
-/// not stored.
+/// Returns whether the append failed because the partition is leaving or has left the ring. In that
+/// case, the data was not stored.
 fn wants_newer_ring(error: &RpcError) -> bool {
     matches!(error.kind, RpcErrorKind::Sealed | RpcErrorKind::NotFound)
 }
@@ -479,16 +621,27 @@ fn request_name(tenant: &TenantId, signal: Signal, key: &[u8]) -> u128 {
     hasher.digest128()
 }
 
-/// Returns the deduplication id of a partly rejected request. The id depends on the accepted rows, because a retry may
-/// have different rows accepted, and must then not be dropped as a duplicate.
+/// Returns the deduplication id of a partly rejected request. The id depends on the accepted rows,
+/// because a retry may have different rows accepted, and must then not be dropped as a duplicate.
 fn name_of_kept(name: u128, kept: &Batch) -> u128 {
-    let series = if let Batch::Metrics(points) = kept { &points.series[..] } else { &[] };
-    let marks = kept.times().iter().map(|time| *time as u64).chain(series.iter().map(|[high, _]| *high));
-    marks.fold(name, |name, mark| xxh3_128_with_seed(&name.to_le_bytes(), mark))
+    let series = if let Batch::Metrics(points) = kept {
+        &points.series[..]
+    } else {
+        &[]
+    };
+    let marks = kept
+        .times()
+        .iter()
+        .map(|time| *time as u64)
+        .chain(series.iter().map(|[high, _]| *high));
+    marks.fold(name, |name, mark| {
+        xxh3_128_with_seed(&name.to_le_bytes(), mark)
+    })
 }
 
-/// Returns the deduplication id of a part, from its request, rows and partition. A request is split differently if the
-/// ring or a service's partition count changes, and those parts need different ids.
+/// Returns the deduplication id of a part, from its request, rows and partition. A request is split
+/// differently if the ring or a service's partition count changes, and those parts need different
+/// ids.
 fn part_name(request: u128, part: &Part) -> u128 {
     let mut hasher = Xxh3::new();
     hasher.update(&request.to_le_bytes());

@@ -1,7 +1,7 @@
 //! Prometheus' remote write, 1.0 and 2.0: `POST /api/v1/write`, and Mimir's `/api/v1/push`.
 //!
-//! If any sample is rejected, the rest is stored and the answer is 400. The specification requires this, so that the
-//! sender does not retry.
+//! If any sample is rejected, the rest is stored and the answer is 400. The specification requires
+//! this, so that the sender does not retry.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,7 +38,9 @@ pub(crate) fn router(receiver: Arc<Receiver>) -> Router {
 async fn handle(State(receiver): State<Arc<Receiver>>, headers: HeaderMap, body: Body) -> Response {
     let response = write(&receiver, &headers, body).await;
     let status = response.status();
-    metrics::REQUESTS.with_label_values(&[Signal::Metrics.as_str(), "remote_write", status.as_str()]).inc();
+    metrics::REQUESTS
+        .with_label_values(&[Signal::Metrics.as_str(), "remote_write", status.as_str()])
+        .inc();
     response
 }
 
@@ -48,7 +50,12 @@ pub(crate) fn is_sender(headers: &HeaderMap) -> bool {
 }
 
 async fn write(receiver: &Receiver, headers: &HeaderMap, body: Body) -> Response {
-    let text = |name| headers.get(name).and_then(|v| v.to_str().ok()).unwrap_or_default();
+    let text = |name| {
+        headers
+            .get(name)
+            .and_then(|v| v.to_str().ok())
+            .unwrap_or_default()
+    };
     let wire = |error: WireError| describe(&ReceiveError::Wire(error));
     // The message type in Content-Type decides how to decode, not the version header.
     let version = Version::parse(text(header::CONTENT_TYPE));
@@ -70,32 +77,47 @@ async fn write(receiver: &Receiver, headers: &HeaderMap, body: Body) -> Response
             framed: false,
             key: request_key(headers),
         };
-        receiver.receive(request).await.map_err(|error| match describe(&error) {
-            // Respond with 503 instead of 429. By default, Prometheus drops its samples on a 429, but every sender
-            // retries a 5xx.
-            (StatusCode::TOO_MANY_REQUESTS, after, message) => (StatusCode::SERVICE_UNAVAILABLE, after, message),
-            other => other,
-        })
+        receiver
+            .receive(request)
+            .await
+            .map_err(|error| match describe(&error) {
+                // Respond with 503 instead of 429. By default, Prometheus drops its samples on a
+                // 429, but every sender retries a 5xx.
+                (StatusCode::TOO_MANY_REQUESTS, after, message) => {
+                    (StatusCode::SERVICE_UNAVAILABLE, after, message)
+                }
+                other => other,
+            })
     };
     let (mut response, written) = match answer.await {
         Ok(outcome) => (success(&outcome), outcome.written),
-        Err((status, retry_after, message)) => (failure(status, retry_after, &message), Written::default()),
+        Err((status, retry_after, message)) => {
+            (failure(status, retry_after, &message), Written::default())
+        }
     };
     if version == Ok(Version::V2) {
         let counts = [
             ("x-prometheus-remote-write-samples-written", written.samples),
-            ("x-prometheus-remote-write-histograms-written", written.histograms),
-            ("x-prometheus-remote-write-exemplars-written", written.exemplars),
+            (
+                "x-prometheus-remote-write-histograms-written",
+                written.histograms,
+            ),
+            (
+                "x-prometheus-remote-write-exemplars-written",
+                written.exemplars,
+            ),
         ];
         for (name, count) in counts {
-            response.headers_mut().insert(HeaderName::from_static(name), HeaderValue::from(count));
+            response
+                .headers_mut()
+                .insert(HeaderName::from_static(name), HeaderValue::from(count));
         }
     }
     response
 }
 
-/// Responds with 204, or 202 if another replica is elected, or 400 if samples were rejected. After a 400, the other
-/// samples are stored and must not be sent again.
+/// Responds with 204, or 202 if another replica is elected, or 400 if samples were rejected. After
+/// a 400, the other samples are stored and must not be sent again.
 pub(crate) fn success(outcome: &Outcome) -> Response {
     if let Some(why) = &outcome.passed_over {
         return (StatusCode::ACCEPTED, format!("{why}\n")).into_response();
@@ -107,10 +129,17 @@ pub(crate) fn success(outcome: &Outcome) -> Response {
 }
 
 /// Builds an error response. Senders log its first line.
-pub(crate) fn failure(status: StatusCode, retry_after: Option<Duration>, message: &str) -> Response {
+pub(crate) fn failure(
+    status: StatusCode,
+    retry_after: Option<Duration>,
+    message: &str,
+) -> Response {
     let mut response = (status, format!("{message}\n")).into_response();
     if let Some(after) = retry_after {
-        response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(after.as_secs().max(1)));
+        response.headers_mut().insert(
+            header::RETRY_AFTER,
+            HeaderValue::from(after.as_secs().max(1)),
+        );
     }
     response
 }

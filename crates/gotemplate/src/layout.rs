@@ -4,7 +4,8 @@ use chrono::format::{Parsed, StrftimeItems, parse_and_remainder};
 use chrono::{DateTime, FixedOffset, NaiveDate, Offset, TimeZone, Timelike};
 use chrono_tz::Tz;
 
-/// Maps the elements of a Go time layout to `strftime` specifiers. If two share a prefix, the longer comes first.
+/// Maps the elements of a Go time layout to `strftime` specifiers. If two share a prefix, the
+/// longer comes first.
 #[rustfmt::skip]
 const FIELDS: &[(&str, &str)] = &[
     ("2006", "%Y"), ("_2006", "_%Y"), ("January", "%B"), ("Jan", "%b"), ("Monday", "%A"), ("Mon", "%a"), ("MST", "%Z"),
@@ -25,8 +26,15 @@ enum Kind {
 fn parts(mut layout: &str) -> impl Iterator<Item = (&str, Kind)> {
     std::iter::from_fn(move || {
         let first = layout.chars().next()?;
-        let digits = fraction(layout).filter(|digits| ['0', '9'].iter().any(|c| digits.trim_matches(*c).is_empty()));
-        let (length, kind) = match (digits, FIELDS.iter().find(|(part, _)| layout.starts_with(part))) {
+        let digits = fraction(layout).filter(|digits| {
+            ['0', '9']
+                .iter()
+                .any(|c| digits.trim_matches(*c).is_empty())
+        });
+        let (length, kind) = match (
+            digits,
+            FIELDS.iter().find(|(part, _)| layout.starts_with(part)),
+        ) {
             (Some(digits), _) => (1 + digits.len(), Kind::Fraction),
             (None, Some((part, code))) => (part.len(), Kind::Field(code)),
             (None, None) => (first.len_utf8(), Kind::Text),
@@ -39,7 +47,10 @@ fn parts(mut layout: &str) -> impl Iterator<Item = (&str, Kind)> {
 
 /// Returns the digits after a leading point or comma.
 fn fraction(text: &str) -> Option<&str> {
-    text.strip_prefix(['.', ','])?.split(|c: char| !c.is_ascii_digit()).next().filter(|digits| !digits.is_empty())
+    text.strip_prefix(['.', ','])?
+        .split(|c: char| !c.is_ascii_digit())
+        .next()
+        .filter(|digits| !digits.is_empty())
 }
 
 pub(crate) fn format(at: &DateTime<Tz>, layout: &str) -> String {
@@ -49,16 +60,23 @@ pub(crate) fn format(at: &DateTime<Tz>, layout: &str) -> String {
             Kind::Text => out += part,
             Kind::Fraction => {
                 let all = &format!("{}{:09}", &part[..1], at.nanosecond())[..part.len().min(10)];
-                out += if part.ends_with('9') { all.trim_end_matches(['0', '.', ',']) } else { all };
+                out += if part.ends_with('9') {
+                    all.trim_end_matches(['0', '.', ','])
+                } else {
+                    all
+                };
             }
-            Kind::Field(_) if part.starts_with('Z') && at.offset().fix().local_minus_utc() == 0 => out += "Z",
+            Kind::Field(_) if part.starts_with('Z') && at.offset().fix().local_minus_utc() == 0 => {
+                out += "Z"
+            }
             Kind::Field(code) => out += &at.format(code).to_string(),
         }
     }
     out
 }
 
-/// Parses a time and returns it in `zone`. A time without a UTC offset is read as local time in that zone.
+/// Parses a time and returns it in `zone`. A time without a UTC offset is read as local time in
+/// that zone.
 pub(crate) fn parse(layout: &str, mut text: &str, zone: Tz) -> Option<DateTime<Tz>> {
     let (mut found, mut nanos, mut is_utc) = (Parsed::new(), 0, false);
     for (part, kind) in parts(layout) {
@@ -80,19 +98,33 @@ pub(crate) fn parse(layout: &str, mut text: &str, zone: Tz) -> Option<DateTime<T
             text = &text[1 + digits.len()..];
         }
     }
-    let year = found.year().or(found.year_mod_100().map(|year| year + if year < 69 { 2000 } else { 1900 }));
+    let year = found.year().or(found
+        .year_mod_100()
+        .map(|year| year + if year < 69 { 2000 } else { 1900 }));
     let date = match found.ordinal() {
         Some(day) => NaiveDate::from_yo_opt(year.unwrap_or(0), day),
-        None => NaiveDate::from_ymd_opt(year.unwrap_or(0), found.month().unwrap_or(1), found.day().unwrap_or(1)),
+        None => NaiveDate::from_ymd_opt(
+            year.unwrap_or(0),
+            found.month().unwrap_or(1),
+            found.day().unwrap_or(1),
+        ),
     };
     let hour = found.hour_div_12().unwrap_or(0) * 12 + found.hour_mod_12().unwrap_or(0);
-    let local = date?.and_hms_nano_opt(hour, found.minute().unwrap_or(0), found.second().unwrap_or(0), nanos)?;
+    let local = date?.and_hms_nano_opt(
+        hour,
+        found.minute().unwrap_or(0),
+        found.second().unwrap_or(0),
+        nanos,
+    )?;
     let offset = match found.offset().or(is_utc.then_some(0)) {
         Some(seconds) => FixedOffset::east_opt(seconds)?,
         // A local time in the hour that daylight saving time skips has no UTC offset of its own.
-        None => {
-            zone.offset_from_local_datetime(&local).earliest().unwrap_or(zone.offset_from_utc_datetime(&local)).fix()
-        }
+        None => zone
+            .offset_from_local_datetime(&local)
+            .earliest()
+            .unwrap_or(zone.offset_from_utc_datetime(&local))
+            .fix(),
     };
-    text.is_empty().then_some(zone.from_utc_datetime(&local.checked_sub_offset(offset)?))
+    text.is_empty()
+        .then_some(zone.from_utc_datetime(&local.checked_sub_offset(offset)?))
 }

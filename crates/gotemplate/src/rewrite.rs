@@ -1,5 +1,6 @@
-//! Rewrites a parsed template, so that it calls this crate to access fields, to print, and to enforce the work limit.
-//! `{{ .A.B 1 | f }}` becomes `{{ $member ($member . "A") "B" 1 | $spend | f | $spend | $print }}`.
+//! Rewrites a parsed template, so that it calls this crate to access fields, to print, and to
+//! enforce the work limit. `{{ .A.B 1 | f }}` becomes
+//! `{{ $member ($member . "A") "B" 1 | $spend | f | $spend | $print }}`.
 //!
 //! It also refuses unknown functions and variables, as Go's parser does.
 
@@ -10,10 +11,14 @@ use gotmpl::parse::{ActionNode, CommandNode, Expr, ListNode, Node, PipeNode, Pos
 use crate::Error;
 use crate::functions::Dialect;
 
-/// The maximum number of arguments of a template command. A field chain such as `.A.B` may be an eighth as long.
+/// The maximum number of arguments of a template command. A field chain such as `.A.B` may be an
+/// eighth as long.
 const MAX_ITEMS: usize = 64;
-/// The built-in functions that compare or print whole values. Their arguments first pass through the hook `$argument`.
-const READ_WHOLE: [&str; 9] = ["eq", "ge", "gt", "le", "lt", "ne", "print", "printf", "println"];
+/// The built-in functions that compare or print whole values. Their arguments first pass through
+/// the hook `$argument`.
+const READ_WHOLE: [&str; 9] = [
+    "eq", "ge", "gt", "le", "lt", "ne", "print", "printf", "println",
+];
 
 type Result = std::result::Result<(), String>;
 
@@ -25,8 +30,18 @@ pub(crate) struct Uses {
     pub all_fields: bool,
 }
 
-pub(crate) fn template(tree: &mut ListNode, dialect: Dialect, uses: &mut Uses) -> std::result::Result<(), Error> {
-    Rewriter { dialect, uses, variables: vec!["$".into()] }.list(tree).map_err(Error::Failed)
+pub(crate) fn template(
+    tree: &mut ListNode,
+    dialect: Dialect,
+    uses: &mut Uses,
+) -> std::result::Result<(), Error> {
+    Rewriter {
+        dialect,
+        uses,
+        variables: vec!["$".into()],
+    }
+    .list(tree)
+    .map_err(Error::Failed)
 }
 
 impl Uses {
@@ -70,34 +85,62 @@ impl Rewriter<'_> {
                         branch.pipe.commands.push(call(branch.pos, "$range", []));
                     }
                     self.list(&mut branch.body)?;
-                    branch.else_body.iter_mut().try_for_each(|body| self.list(body))?;
+                    branch
+                        .else_body
+                        .iter_mut()
+                        .try_for_each(|body| self.list(body))?;
                     self.variables.truncate(outside);
                 }
-                Node::Template(called) => called.pipe.iter_mut().try_for_each(|pipe| self.pipe(pipe))?,
+                Node::Template(called) => called
+                    .pipe
+                    .iter_mut()
+                    .try_for_each(|pipe| self.pipe(pipe))?,
                 Node::Text(_) | Node::Define(_) | Node::Break(_) | Node::Continue(_) => {}
             }
         }
-        // Each loop or template body counts against the work limit, so that even empty loops and recursions stop.
+        // Each loop or template body counts against the work limit, so that even empty loops and
+        // recursions stop.
         let pipe = alone(call(list.pos, "$spend", []));
-        list.nodes.insert(0, Node::Action(ActionNode { pos: list.pos, pipe }));
+        list.nodes.insert(
+            0,
+            Node::Action(ActionNode {
+                pos: list.pos,
+                pipe,
+            }),
+        );
         Ok(())
     }
 
     fn pipe(&mut self, pipe: &mut PipeNode) -> Result {
         for mut command in std::mem::take(&mut pipe.commands) {
             if command.args.len() > MAX_ITEMS {
-                return Err(format!("line {}: a command has more than {MAX_ITEMS} arguments: split it", pipe.pos.line));
+                return Err(format!(
+                    "line {}: a command has more than {MAX_ITEMS} arguments: split it",
+                    pipe.pos.line
+                ));
             }
-            let is_member =
-                matches!(command.args.first(), Some(Expr::Field(..) | Expr::Variable(..) | Expr::Chain(..)));
-            command.args.iter_mut().try_for_each(|argument| self.expression(argument))?;
+            let is_member = matches!(
+                command.args.first(),
+                Some(Expr::Field(..) | Expr::Variable(..) | Expr::Chain(..))
+            );
+            command
+                .args
+                .iter_mut()
+                .try_for_each(|argument| self.expression(argument))?;
             match &mut command.args[..] {
                 // The last member of a chain is a method, and takes the command's arguments.
                 [Expr::Pipe(_, member), arguments @ ..] if is_member => {
-                    command.args = member.commands.iter().flat_map(|c| &c.args).chain(&*arguments).cloned().collect();
+                    command.args = member
+                        .commands
+                        .iter()
+                        .flat_map(|c| &c.args)
+                        .chain(&*arguments)
+                        .cloned()
+                        .collect();
                 }
                 [Expr::Identifier(_, name), format, ..] if name == "printf" => {
-                    *format = Expr::Pipe(pipe.pos, alone(call(pipe.pos, "$format", [format.clone()])));
+                    *format =
+                        Expr::Pipe(pipe.pos, alone(call(pipe.pos, "$format", [format.clone()])));
                 }
                 _ => {}
             }
@@ -113,7 +156,8 @@ impl Rewriter<'_> {
                     pipe.commands.push(call(pipe.pos, "$argument", []));
                 }
             }
-            pipe.commands.extend([command, call(pipe.pos, "$spend", [])]);
+            pipe.commands
+                .extend([command, call(pipe.pos, "$spend", [])]);
         }
         self.variables.extend(pipe.decl.iter().cloned());
         Ok(())
@@ -122,14 +166,24 @@ impl Rewriter<'_> {
     fn expression(&mut self, expression: &mut Expr) -> Result {
         self.uses.add(expression);
         let pos = expression.pos();
-        let undefined =
-            |kind, name| Err(format!("line {}: the {kind} {name} is not defined: check its spelling", pos.line));
+        let undefined = |kind, name| {
+            Err(format!(
+                "line {}: the {kind} {name} is not defined: check its spelling",
+                pos.line
+            ))
+        };
         let (base, members) = match expression {
-            Expr::Identifier(_, name) if !self.dialect.has(name) => return undefined("function", name.clone()),
-            Expr::Variable(_, name, _) if !self.variables.contains(name) => return undefined("variable", name.clone()),
+            Expr::Identifier(_, name) if !self.dialect.has(name) => {
+                return undefined("function", name.clone());
+            }
+            Expr::Variable(_, name, _) if !self.variables.contains(name) => {
+                return undefined("variable", name.clone());
+            }
             Expr::Pipe(_, pipe) => return self.pipe(pipe),
             Expr::Field(_, members) => (Expr::Dot(pos), members),
-            Expr::Variable(_, name, members) => (Expr::Variable(pos, name.clone(), Vec::new()), members),
+            Expr::Variable(_, name, members) => {
+                (Expr::Variable(pos, name.clone(), Vec::new()), members)
+            }
             Expr::Chain(_, base, members) => {
                 self.expression(base)?;
                 ((**base).clone(), members)
@@ -137,19 +191,41 @@ impl Rewriter<'_> {
             _ => return Ok(()),
         };
         if members.len() > MAX_ITEMS / 8 {
-            return Err(format!("line {}: a chain has more than {} members: use a variable", pos.line, MAX_ITEMS / 8));
+            return Err(format!(
+                "line {}: a chain has more than {} members: use a variable",
+                pos.line,
+                MAX_ITEMS / 8
+            ));
         }
         *expression = members.iter().fold(base, |base, name| {
-            Expr::Pipe(pos, alone(call(pos, "$member", [base, Expr::String(pos, name.as_str().into())])))
+            Expr::Pipe(
+                pos,
+                alone(call(
+                    pos,
+                    "$member",
+                    [base, Expr::String(pos, name.as_str().into())],
+                )),
+            )
         });
         Ok(())
     }
 }
 
 fn call<const N: usize>(pos: Pos, function: &str, arguments: [Expr; N]) -> CommandNode {
-    CommandNode { pos, args: [Expr::Identifier(pos, function.into())].into_iter().chain(arguments).collect() }
+    CommandNode {
+        pos,
+        args: [Expr::Identifier(pos, function.into())]
+            .into_iter()
+            .chain(arguments)
+            .collect(),
+    }
 }
 
 fn alone(command: CommandNode) -> PipeNode {
-    PipeNode { pos: command.pos, decl: Vec::new(), commands: vec![command], is_assign: false }
+    PipeNode {
+        pos: command.pos,
+        decl: Vec::new(),
+        commands: vec![command],
+        is_assign: false,
+    }
 }

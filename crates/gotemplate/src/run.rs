@@ -1,5 +1,5 @@
-//! Holds the context of a running template, and enforces its work limit. This state is thread-local, because template
-//! functions receive only their arguments.
+//! Holds the context of a running template, and enforces its work limit. This state is
+//! thread-local, because template functions receive only their arguments.
 
 use std::cell::RefCell;
 use std::fmt;
@@ -10,8 +10,8 @@ use crate::{Context, Error};
 
 /// The maximum size of the output and of each intermediate string.
 pub(crate) const MAX_BYTES: usize = 1 << 20;
-/// The work limit of a template, in steps. A step is one command, one list item, or 64 bytes of a string. Reaching the
-/// limit takes about 0.2 seconds.
+/// The work limit of a template, in steps. A step is one command, one list item, or 64 bytes of a
+/// string. Reaching the limit takes about 0.2 seconds.
 const MAX_STEPS: usize = 1_000_000;
 
 /// The log line that a template formats. Times are Unix nanoseconds.
@@ -43,7 +43,11 @@ pub(crate) struct Output {
 impl fmt::Write for Output {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         self.full = self.text.len() + text.len() > MAX_BYTES;
-        if self.full { Err(fmt::Error) } else { self.text.write_str(text) }
+        if self.full {
+            Err(fmt::Error)
+        } else {
+            self.text.write_str(text)
+        }
     }
 }
 
@@ -53,7 +57,12 @@ pub(crate) fn within_budget(
     line: Option<Line>,
     execute: impl FnOnce(&mut Output) -> gotmpl::Result<()>,
 ) -> Result<String, Error> {
-    RUN.set(Run { context: context.clone(), line, steps: 0, unanswered: None });
+    RUN.set(Run {
+        context: context.clone(),
+        line,
+        steps: 0,
+        unanswered: None,
+    });
     let mut out = Output::default();
     match (execute(&mut out), RUN.take().unanswered) {
         (Ok(()), _) => Ok(out.text),
@@ -71,14 +80,20 @@ pub(crate) fn spend(steps: usize) -> Result<(), String> {
         run.steps
     });
     if spent > MAX_STEPS {
-        return Err(format!("the template did not end within {MAX_STEPS} steps: shorten its loops and its recursion"));
+        return Err(format!(
+            "the template did not end within {MAX_STEPS} steps: shorten its loops and its recursion"
+        ));
     }
     Ok(())
 }
 
 /// Counts a string of this size against the template's work limit.
 pub(crate) fn spend_bytes(bytes: usize) -> Result<(), String> {
-    if bytes > MAX_BYTES { Err(too_long()) } else { spend(1 + bytes / 64) }
+    if bytes > MAX_BYTES {
+        Err(too_long())
+    } else {
+        spend(1 + bytes / 64)
+    }
 }
 
 pub(crate) fn too_long() -> String {
@@ -92,10 +107,12 @@ pub(crate) fn context<T>(read: impl FnOnce(&Context) -> T) -> T {
 
 /// Reads the log line that the running template formats.
 pub(crate) fn line(read: fn(&Line) -> Value) -> Result<Value, String> {
-    RUN.with_borrow(|run| run.line.as_ref().map(read)).ok_or_else(|| "there is no log line".into())
+    RUN.with_borrow(|run| run.line.as_ref().map(read))
+        .ok_or_else(|| "there is no log line".into())
 }
 
-/// Returns the result of a query. If it is not known yet, rendering stops and the caller must run the query.
+/// Returns the result of a query. If it is not known yet, rendering stops and the caller must run
+/// the query.
 pub(crate) fn query(expression: &str) -> Result<Value, String> {
     context(|context| context.answers.get(expression).cloned()).ok_or_else(|| {
         RUN.with_borrow_mut(|run| run.unanswered = Some(expression.to_owned()));

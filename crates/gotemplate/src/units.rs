@@ -24,19 +24,36 @@ pub fn duration_seconds(text: &str) -> Option<f64> {
         if fraction.contains('.') {
             return None;
         }
-        let whole: u64 = if whole.is_empty() && !fraction.is_empty() { 0 } else { whole.parse().ok()? };
-        let fraction = fraction.bytes().rfold(0, |sum, digit| (sum + i64::from(digit - b'0') * unit) / 10);
+        let whole: u64 = if whole.is_empty() && !fraction.is_empty() {
+            0
+        } else {
+            whole.parse().ok()?
+        };
+        let fraction = fraction
+            .bytes()
+            .rfold(0, |sum, digit| (sum + i64::from(digit - b'0') * unit) / 10);
         nanos = nanos.checked_add(i128::from(whole) * i128::from(unit) + i128::from(fraction))?;
         rest = after;
     }
     Some(i64::try_from(if text.starts_with('-') { -nanos } else { nanos }).ok()? as f64 / 1e9)
 }
 
-/// Parses a size such as `1,024 kB` or `1.5GiB` like go-humanize's `ParseBytes`, and returns its whole bytes.
+/// Parses a size such as `1,024 kB` or `1.5GiB` like go-humanize's `ParseBytes`, and returns its
+/// whole bytes.
 pub fn bytes(text: &str) -> Option<f64> {
     let (number, unit) = split_while(text, |c| c.is_ascii_digit() || c == '.' || c == ',');
-    let number: f64 = number.parse().or_else(|_| number.replace(',', "").parse()).ok()?;
-    let power = |prefix: &u8| Some(b"kmgtpe".iter().position(|known| known.eq_ignore_ascii_case(prefix))? as u32 + 1);
+    let number: f64 = number
+        .parse()
+        .or_else(|_| number.replace(',', "").parse())
+        .ok()?;
+    let power = |prefix: &u8| {
+        Some(
+            b"kmgtpe"
+                .iter()
+                .position(|known| known.eq_ignore_ascii_case(prefix))? as u32
+                + 1,
+        )
+    };
     let unit = unit.trim();
     let unit = match unit.strip_suffix(['b', 'B']).unwrap_or(unit).as_bytes() {
         [] => 1,
@@ -57,17 +74,31 @@ mod tests {
 
     #[test]
     fn durations() {
-        for (text, seconds) in [("-0", 0.0), ("-1h2.5s", -3602.5), ("+.5m", 30.0), ("1.µs", 1e-6), ("1.9ns", 1e-9)] {
+        for (text, seconds) in [
+            ("-0", 0.0),
+            ("-1h2.5s", -3602.5),
+            ("+.5m", 30.0),
+            ("1.µs", 1e-6),
+            ("1.9ns", 1e-9),
+        ] {
             assert_eq!(duration_seconds(text), Some(seconds), "{text}");
         }
-        for text in ["", "-", "1", "s", ".s", "1d", "1 s", "1.2.3s", "1s2", "1e3s", "--1s", "2562048h"] {
+        for text in [
+            "", "-", "1", "s", ".s", "1d", "1 s", "1.2.3s", "1s2", "1e3s", "--1s", "2562048h",
+        ] {
             assert_eq!(duration_seconds(text), None, "{text}");
         }
     }
 
     #[test]
     fn sizes() {
-        for (text, size) in [("42", 42.0), ("1.9B", 1.0), ("1,024 kB ", 1_024_000.0), ("1.5KI", 1536.0), ("2e", 2e18)] {
+        for (text, size) in [
+            ("42", 42.0),
+            ("1.9B", 1.0),
+            ("1,024 kB ", 1_024_000.0),
+            ("1.5KI", 1536.0),
+            ("2e", 2e18),
+        ] {
             assert_eq!(bytes(text), Some(size), "{text}");
         }
         for text in ["", "kB", "-1", " 1", "1iB", "1 bytes", "1e3", "16EiB"] {

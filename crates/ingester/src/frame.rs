@@ -1,7 +1,9 @@
-//! The binary format of a log entry. An entry holds either batches or a marker that seals the partition.
+//! The binary format of a log entry. An entry holds either batches or a marker that seals the
+//! partition.
 //!
-//! Version 2 begins with `version u8, kind u8`. Kind 1 is the seal marker, and has no more bytes. Kind 0 is followed by
-//! batches, each as `id 16 bytes, tenant length u16, tenant, batch length u32, batch`. An id of zeros means that the
+//! Version 2 begins with `version u8, kind u8`. Kind 1 is the seal marker, and has no more bytes.
+//! Kind 0 is followed by batches, each as
+//! `id 16 bytes, tenant length u16, tenant, batch length u32, batch`. An id of zeros means that the
 //! batch has no id. Version 1 has the same format without the kind and without the ids.
 
 use bonghwa_model::TenantId;
@@ -54,13 +56,16 @@ pub(crate) fn size(tenant: &TenantId, batch: &Bytes) -> usize {
     NO_NAME.len() + 6 + tenant.as_str().len() + batch.len()
 }
 
-pub(crate) fn encode<'a>(batches: impl Iterator<Item = (Option<BatchId>, &'a TenantId, &'a Bytes)> + Clone) -> Bytes {
+pub(crate) fn encode<'a>(
+    batches: impl Iterator<Item = (Option<BatchId>, &'a TenantId, &'a Bytes)> + Clone,
+) -> Bytes {
     let total: usize = batches.clone().map(|(_, t, b)| size(t, b)).sum();
     let mut out = BytesMut::with_capacity(2 + total);
     out.extend_from_slice(&[VERSION, BATCHES]);
     for (id, tenant, batch) in batches {
         out.extend_from_slice(&id.map_or(NO_NAME, BatchId::to_bytes));
-        // The casts cannot overflow: tenant names have at most 150 bytes, and the request size limit bounds a batch.
+        // The casts cannot overflow: tenant names have at most 150 bytes, and the request size
+        // limit bounds a batch.
         out.extend_from_slice(&(tenant.as_str().len() as u16).to_le_bytes());
         out.extend_from_slice(tenant.as_str().as_bytes());
         out.extend_from_slice(&(batch.len() as u32).to_le_bytes());
@@ -86,21 +91,30 @@ pub(crate) fn decode(entry: &Bytes) -> Result<Frame, FrameError> {
         (Some(other), _) => return Err(FrameError::Version(*other)),
     };
     let mut take = |len: usize, what| {
-        let part = (entry.len() - at >= len).then(|| entry.slice(at..at + len)).ok_or(FrameError::Truncated(what));
+        let part = (entry.len() - at >= len)
+            .then(|| entry.slice(at..at + len))
+            .ok_or(FrameError::Truncated(what));
         at += len;
         part.map(|part| (part, at == entry.len()))
     };
     let mut out = Vec::new();
     let mut done = entry.len() == if named { 2 } else { 1 };
     while !done {
-        let id = if named { BatchId::from_bytes(&take(NO_NAME.len(), "a name")?.0) } else { None };
+        let id = if named {
+            BatchId::from_bytes(&take(NO_NAME.len(), "a name")?.0)
+        } else {
+            None
+        };
         let (len, _) = take(2, "a tenant's length")?;
         let (name, _) = take(u16::from_le_bytes([len[0], len[1]]) as usize, "a tenant")?;
         let name = String::from_utf8_lossy(&name);
         let tenant = TenantId::new(&name).map_err(|e| FrameError::Tenant(e.to_string()))?;
         let (len, _) = take(4, "a batch's length")?;
         let batch;
-        (batch, done) = take(u32::from_le_bytes([len[0], len[1], len[2], len[3]]) as usize, "a batch")?;
+        (batch, done) = take(
+            u32::from_le_bytes([len[0], len[1], len[2], len[3]]) as usize,
+            "a batch",
+        )?;
         out.push(Framed { id, tenant, batch });
     }
     Ok(Frame::Batches(out))
@@ -113,7 +127,11 @@ mod tests {
 
     fn framed(id: u128, tenant: &str, batch: &'static [u8]) -> Framed {
         let id = (id > 0).then(|| BatchId::new(id));
-        Framed { id, tenant: TenantId::new(tenant).unwrap(), batch: Bytes::from_static(batch) }
+        Framed {
+            id,
+            tenant: TenantId::new(tenant).unwrap(),
+            batch: Bytes::from_static(batch),
+        }
     }
 
     #[test]
@@ -123,7 +141,8 @@ mod tests {
         assert_eq!(decode(&entry).unwrap(), Frame::Batches(batches));
         for cut in 3..entry.len() {
             let result = decode(&entry.slice(..cut));
-            // An entry truncated between two batches decodes as the first batch alone. The log's checksum detects that.
+            // An entry truncated between two batches decodes as the first batch alone. The log's
+            // checksum detects that.
             let first = |frame| matches!(frame, Frame::Batches(batches) if batches.len() == 1);
             assert!(result.is_err() || first(result.unwrap()), "cut at {cut}");
         }
@@ -133,10 +152,21 @@ mod tests {
     #[test]
     fn other_versions() {
         let old = b"\x01\x01\x00a\x03\x00\x00\x00one".as_slice();
-        assert_eq!(decode(&Bytes::from_static(old)), Ok(Frame::Batches(vec![framed(0, "a", b"one")])));
-        assert_eq!(decode(&Bytes::from_static(&[1])), Ok(Frame::Batches(vec![])));
+        assert_eq!(
+            decode(&Bytes::from_static(old)),
+            Ok(Frame::Batches(vec![framed(0, "a", b"one")]))
+        );
+        assert_eq!(
+            decode(&Bytes::from_static(&[1])),
+            Ok(Frame::Batches(vec![]))
+        );
         for newer in [&[7u8][..], &[2, 9]] {
-            assert!(decode(&Bytes::copy_from_slice(newer)).unwrap_err().is_newer(), "{newer:?}");
+            assert!(
+                decode(&Bytes::copy_from_slice(newer))
+                    .unwrap_err()
+                    .is_newer(),
+                "{newer:?}"
+            );
         }
     }
 }

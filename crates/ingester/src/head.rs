@@ -1,8 +1,9 @@
-//! The head of a partition, which is the state machine of its log. Every replica keeps the watermark and the [`Window`]
-//! of batch ids. The leader also keeps the decoded entries after the watermark, for queries.
+//! The head of a partition, which is the state machine of its log. Every replica keeps the
+//! watermark and the [`Window`] of batch ids. The leader also keeps the decoded entries after the
+//! watermark, for queries.
 //!
-//! A follower keeps only bytes. When a node becomes leader, [`begin_loading`](Head::begin_loading) and
-//! [`load`](Head::load) fill the head from the local log while new entries are applied.
+//! A follower keeps only bytes. When a node becomes leader, [`begin_loading`](Head::begin_loading)
+//! and [`load`](Head::load) fill the head from the local log while new entries are applied.
 //! [`finish_loading`](Head::finish_loading) ends this once loading has caught up.
 
 use std::collections::{BTreeSet, VecDeque};
@@ -34,8 +35,8 @@ use known::{Generation, Known};
 /// A batch and its tenant.
 pub(crate) type Rows = (TenantId, Arc<Batch>);
 
-/// Holds the decoded batches of a log entry, and the memory reserved for them. Only the node that appends the entry has
-/// this data.
+/// Holds the decoded batches of a log entry, and the memory reserved for them. Only the node that
+/// appends the entry has this data.
 pub(crate) struct Staged {
     names: Vec<Option<BatchId>>,
     rows: Vec<Rows>,
@@ -43,8 +44,16 @@ pub(crate) struct Staged {
 }
 
 impl Staged {
-    pub(crate) fn new(names: Vec<Option<BatchId>>, rows: Vec<Rows>, reserved: Vec<Reservation>) -> Self {
-        Staged { names, rows, reserved: Mutex::new(reserved) }
+    pub(crate) fn new(
+        names: Vec<Option<BatchId>>,
+        rows: Vec<Rows>,
+        reserved: Vec<Reservation>,
+    ) -> Self {
+        Staged {
+            names,
+            rows,
+            reserved: Mutex::new(reserved),
+        }
     }
 }
 
@@ -62,7 +71,8 @@ pub(crate) enum Mode {
 /// The error for a query that cannot read the unflushed rows of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TailError {
-    /// The query needs rows that were flushed and removed from memory. It must retry with a newer catalog.
+    /// The query needs rows that were flushed and removed from memory. It must retry with a newer
+    /// catalog.
     Stale,
     /// The head is not fully loaded. Wait, or ask the leader.
     NotLoaded,
@@ -79,11 +89,14 @@ struct Entry {
 
 struct State {
     mode: Mode,
-    /// Counts how often a change of leadership has emptied the head. Rows decoded before such a change are discarded.
+    /// Counts how often a change of leadership has emptied the head. Rows decoded before such a
+    /// change are discarded.
     epoch: u64,
-    /// The entries in log order. Flushed entries stay for a while, for queries that use an older catalog.
+    /// The entries in log order. Flushed entries stay for a while, for queries that use an older
+    /// catalog.
     entries: VecDeque<Entry>,
-    /// A loaded head holds all entries after this log position. A query with an older watermark cannot be answered.
+    /// A loaded head holds all entries after this log position. A query with an older watermark
+    /// cannot be answered.
     kept_from: u64,
     /// Entries up to this position are flushed and committed to the catalog.
     watermark: u64,
@@ -93,12 +106,13 @@ struct State {
     told_since: u64,
     /// On the leader, all entries up to this position are in `entries`.
     visible: u64,
-    /// The log may be trimmed up to here. This can be past the last flushed record, if only Raft's internal entries
-    /// follow it.
+    /// The log may be trimmed up to here. This can be past the last flushed record, if only Raft's
+    /// internal entries follow it.
     covered: u64,
     /// The memory that the entries after the watermark use, in bytes.
     unflushed_bytes: usize,
-    /// The time and log position of each recent flush. The times decide when flushed entries are removed from memory.
+    /// The time and log position of each recent flush. The times decide when flushed entries are
+    /// removed from memory.
     flushed: VecDeque<(Instant, u64)>,
     window: Window,
     /// The error for an entry that a newer release wrote and this build cannot read.
@@ -117,7 +131,8 @@ pub(crate) struct Head {
     memory: Arc<HeadMemory>,
     state: Mutex<State>,
     derived: Mutex<Derived>,
-    /// The series whose labels are already stored. To avoid a deadlock, lock `state` before `known`.
+    /// The series whose labels are already stored. To avoid a deadlock, lock `state` before
+    /// `known`.
     known: Mutex<Known>,
 }
 
@@ -132,7 +147,10 @@ struct TailRows {
 
 impl State {
     fn generation(&self) -> Generation {
-        Generation { epoch: self.epoch, since: self.told_since }
+        Generation {
+            epoch: self.epoch,
+            since: self.told_since,
+        }
     }
 }
 
@@ -154,7 +172,13 @@ impl Head {
             window: Window::default(),
             newer: None,
         };
-        Head { partition, memory, state: Mutex::new(state), derived: Mutex::default(), known: Mutex::default() }
+        Head {
+            partition,
+            memory,
+            state: Mutex::new(state),
+            derived: Mutex::default(),
+            known: Mutex::default(),
+        }
     }
 
     pub(crate) fn mode(&self) -> Mode {
@@ -177,15 +201,26 @@ impl Head {
     /// Returns the unflushed bytes, and the arrival time of the oldest unflushed entry.
     pub(crate) fn unflushed(&self) -> (usize, Option<Instant>) {
         let state = self.state.lock();
-        let first = state.entries.partition_point(|e| e.position <= state.watermark);
-        (state.unflushed_bytes, state.entries.get(first).map(|e| e.arrived))
+        let first = state
+            .entries
+            .partition_point(|e| e.position <= state.watermark);
+        (
+            state.unflushed_bytes,
+            state.entries.get(first).map(|e| e.arrived),
+        )
     }
 
     /// Returns the names of the tenants that have rows here.
     pub(crate) fn tenants(&self) -> Vec<String> {
         let state = self.state.lock();
         let mut tenants = BTreeSet::new();
-        tenants.extend(state.entries.iter().flat_map(|entry| &entry.kept).map(|(tenant, _)| tenant));
+        tenants.extend(
+            state
+                .entries
+                .iter()
+                .flat_map(|entry| &entry.kept)
+                .map(|(tenant, _)| tenant),
+        );
         tenants.into_iter().map(TenantId::to_string).collect()
     }
 
@@ -218,7 +253,12 @@ impl Head {
 
     /// Forgets which series have labels in the head, so that new entries store their labels again.
     fn forget_series(&self, state: &mut State) {
-        state.told_since = state.entries.back().map_or(0, |last| last.position).max(state.watermark) + 1;
+        state.told_since = state
+            .entries
+            .back()
+            .map_or(0, |last| last.position)
+            .max(state.watermark)
+            + 1;
         self.forget_known();
     }
 
@@ -272,9 +312,9 @@ impl Head {
         }
     }
 
-    /// Selects the oldest unflushed entries for a flush, up to roughly `about` bytes. Returns `None` if there is
-    /// nothing to flush. A seal marker is flushed even if there are no rows. After this call, new entries store their
-    /// series labels again.
+    /// Selects the oldest unflushed entries for a flush, up to roughly `about` bytes. Returns
+    /// `None` if there is nothing to flush. A seal marker is flushed even if there are no rows.
+    /// After this call, new entries store their series labels again.
     pub(crate) fn flush_range(&self, about: usize) -> Option<FlushRange> {
         let mut state = self.state.lock();
         let range = self.range(&state, about)?;
@@ -283,12 +323,18 @@ impl Head {
     }
 
     fn range(&self, state: &State, about: usize) -> Option<FlushRange> {
-        let first = state.entries.partition_point(|e| e.position <= state.watermark);
+        let first = state
+            .entries
+            .partition_point(|e| e.position <= state.watermark);
         let mut kept: Vec<Kept> = Vec::new();
         let (mut bytes, mut last) = (0, state.watermark);
         for entry in state.entries.range(first..) {
             if bytes >= about {
-                return Some(FlushRange { from: state.watermark, to: last, kept });
+                return Some(FlushRange {
+                    from: state.watermark,
+                    to: last,
+                    kept,
+                });
             }
             kept.extend(entry.kept.iter().cloned());
             bytes += entry.bytes;
@@ -300,13 +346,20 @@ impl Head {
             // The last applied entry may not be in `entries` yet, so leave it out.
             Mode::Leading => state.visible.max(last),
         };
-        let sealed = state.window.sealed().filter(|_| state.mode == Mode::Leading);
+        let sealed = state
+            .window
+            .sealed()
+            .filter(|_| state.mode == Mode::Leading);
         let seals = sealed.is_some_and(|sealed| sealed > state.watermark && sealed <= to);
-        (!kept.is_empty() || seals).then_some(FlushRange { from: state.watermark, to, kept })
+        (!kept.is_empty() || seals).then_some(FlushRange {
+            from: state.watermark,
+            to,
+            kept,
+        })
     }
 
-    /// Returns the error for an unreadable entry from a newer release, if any. Such a head must not be used: a flush
-    /// would skip the entry, and trimming would then lose it.
+    /// Returns the error for an unreadable entry from a newer release, if any. Such a head must not
+    /// be used: a flush would skip the entry, and trimming would then lose it.
     pub(crate) fn newer(&self) -> Option<String> {
         self.state.lock().newer.clone()
     }
@@ -317,7 +370,9 @@ impl Head {
         if to <= state.watermark {
             return;
         }
-        let first = state.entries.partition_point(|e| e.position <= state.watermark);
+        let first = state
+            .entries
+            .partition_point(|e| e.position <= state.watermark);
         let end = state.entries.partition_point(|e| e.position <= to);
         let bytes: usize = state.entries.range(first..end).map(|e| e.bytes).sum();
         state.unflushed_bytes -= bytes;
@@ -339,14 +394,15 @@ impl Head {
             }
             Mode::Following => state.kept_from = to,
         }
-        // Another leader flushed entries that hold series labels. These entries will leave memory, so new samples must
-        // not refer to them.
+        // Another leader flushed entries that hold series labels. These entries will leave memory,
+        // so new samples must not refer to them.
         if to >= state.told_since {
             self.forget_series(&mut state);
         }
     }
 
-    /// Frees the entries that were flushed before the given time. With `None`, it frees flushed entries of any age.
+    /// Frees the entries that were flushed before the given time. With `None`, it frees flushed
+    /// entries of any age.
     pub(crate) fn release(&self, before: Option<Instant>) {
         let mut state = self.state.lock();
         let upto = match before {
@@ -368,8 +424,14 @@ impl Head {
         };
         let mut end = state.entries.partition_point(|e| e.position <= upto);
         if end > 0 {
-            // Later entries may refer to labels in a flushed entry. Do not release such an entry yet.
-            let needed = state.entries.range(end..).map(|e| e.needs).min().unwrap_or(u64::MAX);
+            // Later entries may refer to labels in a flushed entry. Do not release such an entry
+            // yet.
+            let needed = state
+                .entries
+                .range(end..)
+                .map(|e| e.needs)
+                .min()
+                .unwrap_or(u64::MAX);
             end = end.min(state.entries.partition_point(|e| e.position < needed));
         }
         let released: Vec<Entry> = state.entries.drain(..end).collect();
@@ -383,7 +445,12 @@ impl Head {
     }
 
     /// Returns the tenant's rows with positions in `watermark < p <= through`.
-    pub(crate) fn tail(&self, tenant: &TenantId, watermark: u64, through: u64) -> Result<Vec<Piece>, TailError> {
+    pub(crate) fn tail(
+        &self,
+        tenant: &TenantId,
+        watermark: u64,
+        through: u64,
+    ) -> Result<Vec<Piece>, TailError> {
         let state = self.state.lock();
         if state.mode != Mode::Leading {
             return Err(TailError::NotLoaded);
@@ -393,57 +460,102 @@ impl Head {
         }
         let first = state.entries.partition_point(|e| e.position <= watermark);
         let end = state.entries.partition_point(|e| e.position <= through);
-        let kept = state.entries.range(first..end.max(first)).flat_map(|e| &e.kept);
-        Ok(kept.filter(|(t, _)| t == tenant).map(|(_, piece)| piece.clone()).collect())
+        let kept = state
+            .entries
+            .range(first..end.max(first))
+            .flat_map(|e| &e.kept);
+        Ok(kept
+            .filter(|(t, _)| t == tenant)
+            .map(|(_, piece)| piece.clone())
+            .collect())
     }
 
-    /// Returns the tenant's rows after a position. Fails if the head has been emptied since `epoch`.
+    /// Returns the tenant's rows after a position. Fails if the head has been emptied since
+    /// `epoch`.
     fn beyond(&self, tenant: &TenantId, epoch: u64, from: u64) -> Result<TailRows, TailError> {
         let state = self.state.lock();
         if state.mode != Mode::Leading || state.epoch != epoch {
             return Err(TailError::NotLoaded);
         }
         let first = state.entries.partition_point(|e| e.position <= from);
-        let end = state.entries.partition_point(|e| e.position <= state.visible);
+        let end = state
+            .entries
+            .partition_point(|e| e.position <= state.visible);
         let of_entry = |entry: &Entry| {
             let kept = entry.kept.iter().filter(|(t, _)| t == tenant);
-            kept.map(|(_, piece)| (entry.position, piece.clone())).collect::<Vec<_>>()
+            kept.map(|(_, piece)| (entry.position, piece.clone()))
+                .collect::<Vec<_>>()
         };
-        let pieces = state.entries.range(first..end.max(first)).flat_map(of_entry).collect();
-        Ok(TailRows { after: state.kept_from, through: state.visible, pieces })
+        let pieces = state
+            .entries
+            .range(first..end.max(first))
+            .flat_map(of_entry)
+            .collect();
+        Ok(TailRows {
+            after: state.kept_from,
+            through: state.visible,
+            pieces,
+        })
     }
 
-    /// Adds the rows of a log entry to the head. Samples are stored without labels if they can still reuse the labels
-    /// of an earlier entry.
-    fn insert(&self, state: &mut State, position: u64, rows: Vec<Rows>, (generation, thin): (Generation, Vec<Kept>)) {
+    /// Adds the rows of a log entry to the head. Samples are stored without labels if they can
+    /// still reuse the labels of an earlier entry.
+    fn insert(
+        &self,
+        state: &mut State,
+        position: u64,
+        rows: Vec<Rows>,
+        (generation, thin): (Generation, Vec<Kept>),
+    ) {
         let kept: Vec<Kept> = match generation == state.generation() {
             true => thin,
-            // After a flush, the labels of earlier entries cannot be reused. So store these batches with their own
-            // labels.
-            false => rows.into_iter().map(|(tenant, batch)| (tenant, batch.into())).collect(),
+            // After a flush, the labels of earlier entries cannot be reused. So store these batches
+            // with their own labels.
+            false => rows
+                .into_iter()
+                .map(|(tenant, batch)| (tenant, batch.into()))
+                .collect(),
         };
-        let needs = match kept.iter().any(|(_, piece)| matches!(piece, Piece::Thin(_))) {
+        let needs = match kept
+            .iter()
+            .any(|(_, piece)| matches!(piece, Piece::Thin(_)))
+        {
             true => generation.since,
             false => position,
         };
         let bytes = kept.iter().map(|(_, piece)| piece.heap_bytes()).sum();
         self.memory.add(bytes);
         state.unflushed_bytes += bytes;
-        state.entries.push_back(Entry { position, arrived: seam::now(), kept, bytes, needs });
+        state.entries.push_back(Entry {
+            position,
+            arrived: seam::now(),
+            kept,
+            bytes,
+            needs,
+        });
     }
 
     /// Parses a log entry. If that fails, it logs the error and returns `None`.
     fn read(&self, position: u64, bytes: &Bytes) -> Option<Frame> {
-        frame::decode(bytes).map_err(|error| self.unreadable(position, &error, error.is_newer())).ok()
+        frame::decode(bytes)
+            .map_err(|error| self.unreadable(position, &error, error.is_newer()))
+            .ok()
     }
 
     /// Decodes the batches that `wanted` selects by their index in the entry.
-    fn decode(&self, position: u64, batches: Vec<Framed>, wanted: impl Fn(u32) -> bool) -> Vec<Rows> {
+    fn decode(
+        &self,
+        position: u64,
+        batches: Vec<Framed>,
+        wanted: impl Fn(u32) -> bool,
+    ) -> Vec<Rows> {
         let mut rows = Vec::with_capacity(batches.len());
         for (_, framed) in (0u32..).zip(batches).filter(|(at, _)| wanted(*at)) {
             match codec::decode(&framed.batch) {
                 Ok(batch) => rows.push((framed.tenant, Arc::new(batch))),
-                Err(error) => self.unreadable(position, &error, matches!(error, CodecError::Version(_))),
+                Err(error) => {
+                    self.unreadable(position, &error, matches!(error, CodecError::Version(_)))
+                }
             }
         }
         rows
@@ -453,14 +565,19 @@ impl Head {
         metrics::UNREADABLE.inc();
         tracing::error!(partition = self.partition, position, %error, "a log entry cannot be decoded; its records are not visible");
         if newer {
-            self.state.lock().newer.get_or_insert_with(|| format!("position {position}: {error}"));
+            self.state
+                .lock()
+                .newer
+                .get_or_insert_with(|| format!("position {position}: {error}"));
         }
     }
 }
 
 /// Decodes the response to an append: the position of each batch, or 0 if it was rejected.
 pub(crate) fn positions(answer: &Bytes) -> impl Iterator<Item = u64> {
-    answer.chunks_exact(8).map(|bytes| u64::from_le_bytes(std::array::from_fn(|at| bytes[at])))
+    answer
+        .chunks_exact(8)
+        .map(|bytes| u64::from_le_bytes(std::array::from_fn(|at| bytes[at])))
 }
 
 fn answer(position: u64, fates: &[BatchOutcome]) -> Bytes {
@@ -477,8 +594,12 @@ fn answer(position: u64, fates: &[BatchOutcome]) -> Bytes {
 
 impl Head {
     fn apply_entry(&self, position: u64, payload: &Payload) -> Bytes {
-        let staged = payload.decoded.as_ref().and_then(|d| d.downcast_ref::<Staged>());
-        // Keep the memory reserved until this function returns. By then the head has counted the memory as its own.
+        let staged = payload
+            .decoded
+            .as_ref()
+            .and_then(|d| d.downcast_ref::<Staged>());
+        // Keep the memory reserved until this function returns. By then the head has counted the
+        // memory as its own.
         let _reserved = staged.map(|s| std::mem::take(&mut *s.reserved.lock()));
         let frame = match staged {
             Some(_) => None,
@@ -489,7 +610,9 @@ impl Head {
             state.applied = state.applied.max(position);
             let fates = match (staged, &frame) {
                 (Some(staged), _) => state.window.take(position, staged.names.iter().copied()),
-                (None, Some(Frame::Batches(batches))) => state.window.take(position, batches.iter().map(|f| f.id)),
+                (None, Some(Frame::Batches(batches))) => {
+                    state.window.take(position, batches.iter().map(|f| f.id))
+                }
                 (None, Some(Frame::Seal)) => {
                     state.window.seal(position);
                     return Bytes::new();
@@ -533,11 +656,14 @@ impl StateMachine for Head {
             return Err(format!("{newer}: the log is kept for the version that wrote it").into());
         }
         let position = state.watermark.min(state.applied);
-        Ok(Snapshot { position, data: state.window.encode(state.watermark) })
+        Ok(Snapshot {
+            position,
+            data: state.window.encode(state.watermark),
+        })
     }
 
-    /// Restores the head from a Raft snapshot. It takes the watermark from the snapshot's data. `position` may be ahead
-    /// of the catalog, because it also counts Raft's internal entries.
+    /// Restores the head from a Raft snapshot. It takes the watermark from the snapshot's data.
+    /// `position` may be ahead of the catalog, because it also counts Raft's internal entries.
     fn restore(&self, position: u64, data: Bytes) -> Result<(), bonghwa_replog::BoxError> {
         let (window, watermark) = Window::decode(data)?;
         let mut state = self.state.lock();

@@ -1,5 +1,5 @@
-//! Manages this node's partitions. Opens a partition when the catalog lists the node as a replica. Drops it and its log
-//! when the catalog removes it.
+//! Manages this node's partitions. Opens a partition when the catalog lists the node as a replica.
+//! Drops it and its log when the catalog removes it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -41,7 +41,15 @@ impl Hosting {
         shared: Shared,
     ) -> Self {
         let failure = watch::Sender::new(None);
-        Hosting { node_id, host, meta, flusher, shared, open: RwLock::default(), failure }
+        Hosting {
+            node_id,
+            host,
+            meta,
+            flusher,
+            shared,
+            open: RwLock::default(),
+            failure,
+        }
     }
 
     pub(crate) fn partition(&self, name: &str) -> Option<Arc<Partition>> {
@@ -58,34 +66,48 @@ impl Hosting {
 
     /// Returns whether this node has the only replica of the partition.
     pub(crate) fn is_alone(&self, name: &str) -> bool {
-        self.shared.view.current().partition(name).is_none_or(|p| p.replicas.len() == 1)
+        self.shared
+            .view
+            .current()
+            .partition(name)
+            .is_none_or(|p| p.replicas.len() == 1)
     }
 
     /// Waits until the log of any partition fails permanently, and returns the error.
     pub(crate) async fn failed(&self) -> IngesterError {
         let mut failure = self.failure.subscribe();
         // The channel cannot close, because `self` owns the sender.
-        match failure.wait_for(Option::is_some).await.map(|failed| failed.clone()) {
+        match failure
+            .wait_for(Option::is_some)
+            .await
+            .map(|failed| failed.clone())
+        {
             Ok(Some(error)) => IngesterError::Failed(error),
             _ => std::future::pending().await,
         }
     }
 
-    /// Opens this node's partitions from the catalog. Those without other replicas are fully replayed when this
-    /// returns.
+    /// Opens this node's partitions from the catalog. Those without other replicas are fully
+    /// replayed when this returns.
     pub(crate) async fn open_all(self: &Arc<Self>) -> Result<(), IngesterError> {
         for partition in self.missing() {
             let opened = self.open(&partition).await?;
             if partition.replicas.len() > 1 {
                 continue;
             }
-            let log_error = |source| IngesterError::Log { partition: partition.name.clone(), source };
+            let log_error = |source| IngesterError::Log {
+                partition: partition.name.clone(),
+                source,
+            };
             opened.group.wait_replayed().await.map_err(log_error)?;
             let mut loaded = opened.loaded.subscribe();
             // The channel cannot close, because `opened` owns the sender.
             let _ = loaded.wait_for(|loaded| *loaded).await;
             if let Some(message) = opened.head.newer() {
-                return Err(IngesterError::Newer { partition: partition.name.clone(), message });
+                return Err(IngesterError::Newer {
+                    partition: partition.name.clone(),
+                    message,
+                });
             }
         }
         Ok(())
@@ -106,28 +128,72 @@ impl Hosting {
     fn missing(&self) -> Vec<Arc<v1::Partition>> {
         let catalog = self.shared.view.current();
         let open = self.open.read();
-        let mine = catalog.all_partitions().filter(|p| p.replicas.contains(&self.node_id));
-        mine.filter(|p| !open.contains_key(&p.name)).cloned().collect()
+        let mine = catalog
+            .all_partitions()
+            .filter(|p| p.replicas.contains(&self.node_id));
+        mine.filter(|p| !open.contains_key(&p.name))
+            .cloned()
+            .collect()
     }
 
-    async fn open(self: &Arc<Self>, partition: &v1::Partition) -> Result<Arc<Partition>, IngesterError> {
+    async fn open(
+        self: &Arc<Self>,
+        partition: &v1::Partition,
+    ) -> Result<Arc<Partition>, IngesterError> {
         let name = partition.name.clone();
         let Ok(signal) = partition.model_signal() else {
-            let message = format!("its signal is {}, which only a newer release knows", partition.signal);
-            return Err(IngesterError::Newer { partition: name, message });
+            let message = format!(
+                "its signal is {}, which only a newer release knows",
+                partition.signal
+            );
+            return Err(IngesterError::Newer {
+                partition: name,
+                message,
+            });
         };
         let catalog = self.shared.view.current();
-        let address = |id: &u64| catalog.node(*id).map(|node| node.address.clone()).unwrap_or_default();
-        let members = partition.replicas.iter().map(|id| (*id, address(id))).collect();
-        let options =
-            GroupOptions { name: name.clone(), members, bootstrap: true, prompt_commits: false, vital: false };
-        let head = Arc::new(Head::new(name.clone(), partition.watermark, self.shared.memory.clone()));
+        let address = |id: &u64| {
+            catalog
+                .node(*id)
+                .map(|node| node.address.clone())
+                .unwrap_or_default()
+        };
+        let members = partition
+            .replicas
+            .iter()
+            .map(|id| (*id, address(id)))
+            .collect();
+        let options = GroupOptions {
+            name: name.clone(),
+            members,
+            bootstrap: true,
+            prompt_commits: false,
+            vital: false,
+        };
+        let head = Arc::new(Head::new(
+            name.clone(),
+            partition.watermark,
+            self.shared.memory.clone(),
+        ));
         let group = self.host.open_group(options, head.clone()).await;
-        let group = group.map_err(|source| IngesterError::Log { partition: name.clone(), source })?;
+        let group = group.map_err(|source| IngesterError::Log {
+            partition: name.clone(),
+            source,
+        })?;
         let opened = Partition::start(name.clone(), signal, head, group, self.shared.clone());
-        seam::spawn(lifecycle::live(Arc::downgrade(&opened), self.shared.clone(), self.meta.clone())).detach();
+        seam::spawn(lifecycle::live(
+            Arc::downgrade(&opened),
+            self.shared.clone(),
+            self.meta.clone(),
+        ))
+        .detach();
         let options = self.shared.options.clone();
-        seam::spawn(flush_loop(Arc::downgrade(&opened), self.flusher.clone(), options)).detach();
+        seam::spawn(flush_loop(
+            Arc::downgrade(&opened),
+            self.flusher.clone(),
+            options,
+        ))
+        .detach();
         seam::spawn(watch_failure(Arc::downgrade(self), Arc::downgrade(&opened))).detach();
         self.open.write().insert(name, opened.clone());
         Ok(opened)
@@ -136,35 +202,60 @@ impl Hosting {
     /// Drops the partitions that were removed from the catalog, including their logs.
     async fn drop_removed(&self) {
         let catalog = self.shared.view.current();
-        let removed = self.open.read().keys().filter(|name| catalog.partition(name).is_none()).cloned().collect();
+        let removed = self
+            .open
+            .read()
+            .keys()
+            .filter(|name| catalog.partition(name).is_none())
+            .cloned()
+            .collect();
         let removed: Vec<String> = removed;
         for name in removed {
             self.open.write().remove(&name);
             match self.host.drop_group(&name).await {
                 Ok(()) => tracing::info!(partition = name, "dropped"),
-                Err(error) => tracing::warn!(partition = name, %error, "its log stays until the next start"),
+                Err(error) => {
+                    tracing::warn!(partition = name, %error, "its log stays until the next start")
+                }
             }
         }
     }
 
-    /// Drops the logs of partitions that were removed while the node was down. Meta must confirm each one, because a
-    /// name missing from the local catalog may be a new partition.
+    /// Drops the logs of partitions that were removed while the node was down. Meta must confirm
+    /// each one, because a name missing from the local catalog may be a new partition.
     async fn drop_leftovers(&self) {
-        let Ok(stored) = self.host.store().group_names() else { return };
+        let Ok(stored) = self.host.store().group_names() else {
+            return;
+        };
         let open: BTreeSet<String> = self.open.read().keys().cloned().collect();
         for name in stored.iter().filter(|name| !open.contains(*name)) {
             if self.shared.view.current().partition(name).is_some() {
                 continue;
             }
-            // Ask meta to confirm the removal. It refuses if the partition still exists, or if the log is not a
-            // partition's.
-            let remove = v1::RemovePartition { partition: name.clone(), last_position: u64::MAX };
-            let command = v1::Command { kind: Some(Kind::RemovePartition(remove)) };
-            match self.meta.execute(command).await.map(|result| result.outcome) {
+            // Ask meta to confirm the removal. It refuses if the partition still exists, or if the
+            // log is not a partition's.
+            let remove = v1::RemovePartition {
+                partition: name.clone(),
+                last_position: u64::MAX,
+            };
+            let command = v1::Command {
+                kind: Some(Kind::RemovePartition(remove)),
+            };
+            match self
+                .meta
+                .execute(command)
+                .await
+                .map(|result| result.outcome)
+            {
                 Ok(Some(Outcome::Rejection(_))) | Err(_) => {}
                 Ok(_) => match self.host.drop_group(name).await {
-                    Ok(()) => tracing::info!(partition = name, "dropped, it was removed while this node was away"),
-                    Err(error) => tracing::warn!(partition = name, %error, "its log stays until the next start"),
+                    Ok(()) => tracing::info!(
+                        partition = name,
+                        "dropped, it was removed while this node was away"
+                    ),
+                    Err(error) => {
+                        tracing::warn!(partition = name, %error, "its log stays until the next start")
+                    }
                 },
             }
         }
@@ -173,14 +264,18 @@ impl Hosting {
 
 /// Opens and drops partitions as the catalog changes, until the node stops.
 pub(crate) async fn keep(hosting: Weak<Hosting>) {
-    let Some(mut versions) = hosting.upgrade().map(|h| h.shared.view.versions()) else { return };
+    let Some(mut versions) = hosting.upgrade().map(|h| h.shared.view.versions()) else {
+        return;
+    };
     let mut backoff = Backoff::new(TICK / 10, TICK * 10);
     if let Some(here) = hosting.upgrade() {
         here.drop_leftovers().await;
     }
     loop {
         versions.borrow_and_update();
-        let Some(here) = hosting.upgrade() else { return };
+        let Some(here) = hosting.upgrade() else {
+            return;
+        };
         here.drop_removed().await;
         let mut failed = false;
         for partition in here.missing() {
@@ -200,7 +295,9 @@ pub(crate) async fn keep(hosting: Weak<Hosting>) {
 
 /// Reports the permanent failure of an open partition.
 async fn watch_failure(hosting: Weak<Hosting>, partition: Weak<Partition>) {
-    let Some(name) = partition.upgrade().map(|p| p.name.clone()) else { return };
+    let Some(name) = partition.upgrade().map(|p| p.name.clone()) else {
+        return;
+    };
     let failed = match partition.upgrade() {
         Some(partition) => partition.failure(),
         None => return,

@@ -1,4 +1,5 @@
-//! The ingester role: hosts the partitions that the catalog assigns to this node, and serves distributors and queriers.
+//! The ingester role: hosts the partitions that the catalog assigns to this node, and serves
+//! distributors and queriers.
 
 use std::sync::Arc;
 
@@ -23,8 +24,8 @@ use crate::partition::{Partition, Shared, check_signal};
 use crate::storage::BlockStore;
 use crate::{IngesterError, IngesterOptions};
 
-/// The maximum number of samples per row group in a flush. It limits memory: a sample needs about 100 bytes while it is
-/// encoded, which is more than it needs in the head.
+/// The maximum number of samples per row group in a flush. It limits memory: a sample needs about
+/// 100 bytes while it is encoded, which is more than it needs in the head.
 const FLUSH_SAMPLES: usize = 1 << 18;
 
 /// The ingester of a node.
@@ -35,8 +36,8 @@ pub struct Ingester {
 }
 
 impl Ingester {
-    /// Opens every partition that has a replica on this node, and replays its log from the catalog's watermark. After
-    /// that, opens and drops partitions as the catalog changes.
+    /// Opens every partition that has a replica on this node, and replays its log from the
+    /// catalog's watermark. After that, opens and drops partitions as the catalog changes.
     pub async fn open(
         node_id: u64,
         host: Arc<Host>,
@@ -50,36 +51,54 @@ impl Ingester {
         let flusher = Arc::new(Flusher {
             store,
             meta: meta.clone(),
-            write: WriteOptions { row_group_samples: FLUSH_SAMPLES, ..Default::default() },
+            write: WriteOptions {
+                row_group_samples: FLUSH_SAMPLES,
+                ..Default::default()
+            },
             encoding: Semaphore::new(1),
         });
-        let shared = Shared { view, memory, options: options.clone() };
+        let shared = Shared {
+            view,
+            memory,
+            options: options.clone(),
+        };
         let hosting = Arc::new(Hosting::new(node_id, host, meta, flusher, shared));
         hosting.open_all().await?;
         let keeper = seam::spawn(keep(Arc::downgrade(&hosting)));
-        Ok(Arc::new(Ingester { hosting, options, keeper: Mutex::new(Some(keeper)) }))
+        Ok(Arc::new(Ingester {
+            hosting,
+            options,
+            keeper: Mutex::new(Some(keeper)),
+        }))
     }
 
-    /// Transfers leadership and closes the logs. Partitions without other replicas are flushed first, within a time
-    /// limit. The next start replays any unflushed entries.
+    /// Transfers leadership and closes the logs. Partitions without other replicas are flushed
+    /// first, within a time limit. The next start replays any unflushed entries.
     pub async fn shutdown(&self) {
         let keeper = self.keeper.lock().take();
         if let Some(keeper) = keeper {
             keeper.stop().await;
         }
-        let alone = self.hosting.partitions().into_iter().filter(|p| self.hosting.is_alone(&p.name));
+        let alone = self
+            .hosting
+            .partitions()
+            .into_iter()
+            .filter(|p| self.hosting.is_alone(&p.name));
         let alone: Vec<Arc<Partition>> = alone.collect();
         match seam::timeout(self.options.shutdown_flush, self.flush_these(&alone)).await {
             Ok(Ok(blocks)) => tracing::info!(blocks = blocks.len(), "heads are flushed"),
             Ok(Err(error)) => {
                 tracing::warn!(%error, "a head could not be flushed; its log keeps it for the next start")
             }
-            Err(_) => tracing::warn!("flushing took too long; the logs keep the rest for the next start"),
+            Err(_) => {
+                tracing::warn!("flushing took too long; the logs keep the rest for the next start")
+            }
         }
         self.hosting.close().await;
     }
 
-    /// Waits until a partition's log fails permanently. The process must then exit, and a restart replays the log.
+    /// Waits until a partition's log fails permanently. The process must then exit, and a restart
+    /// replays the log.
     pub async fn failed(&self) -> IngesterError {
         self.hosting.failed().await
     }
@@ -101,7 +120,8 @@ impl Ingester {
 
     fn partition(&self, name: &str) -> Result<Arc<Partition>, RpcError> {
         self.hosting.partition(name).ok_or_else(|| {
-            let message = format!("partition {name:?} is not on this node: take a newer copy of the ring");
+            let message =
+                format!("partition {name:?} is not on this node: take a newer copy of the ring");
             RpcError::new(RpcErrorKind::NotFound, message)
         })
     }
@@ -111,16 +131,25 @@ impl Ingester {
         let mut failed = None;
         for partition in partitions.iter().filter(|p| p.is_leading()) {
             // Run in a task, so that a cancelled call does not interrupt the flush.
-            let flush = seam::spawn(flush_all(self.hosting.flusher().clone(), partition.clone())).join().await;
+            let flush = seam::spawn(flush_all(self.hosting.flusher().clone(), partition.clone()))
+                .join()
+                .await;
             match flush {
                 Some(Ok(flushed)) => blocks.extend(flushed),
                 // Another node is the leader now and will flush.
                 Some(Err(_)) if !partition.group.is_leader() => {}
                 Some(Err(error)) => failed = failed.or(Some(error.to_string())),
-                None => failed = failed.or(Some(format!("the flush of partition {} panicked", partition.name))),
+                None => {
+                    failed = failed.or(Some(format!(
+                        "the flush of partition {} panicked",
+                        partition.name
+                    )))
+                }
             }
         }
-        failed.map_or(Ok(blocks), |message| Err(RpcError::new(RpcErrorKind::Unavailable, message)))
+        failed.map_or(Ok(blocks), |message| {
+            Err(RpcError::new(RpcErrorKind::Unavailable, message))
+        })
     }
 }
 
@@ -130,21 +159,35 @@ fn tenant(name: &str) -> Result<TenantId, RpcError> {
 
 #[async_trait]
 impl IngesterClient for Ingester {
-    async fn append(&self, partition: &str, tenant: &TenantId, batch: EncodedBatch) -> Result<u64, RpcError> {
+    async fn append(
+        &self,
+        partition: &str,
+        tenant: &TenantId,
+        batch: EncodedBatch,
+    ) -> Result<u64, RpcError> {
         let partition = self.partition(partition)?;
         check_signal(&partition, &batch.bytes)?;
-        let decoded = batch.batch().map_err(|e| RpcError::new(RpcErrorKind::Invalid, e.to_string()))?;
+        let decoded = batch
+            .batch()
+            .map_err(|e| RpcError::new(RpcErrorKind::Invalid, e.to_string()))?;
         partition.append(tenant, batch, decoded).await
     }
 
-    async fn describe_tail(&self, request: v1::DescribeTailRequest) -> Result<v1::DescribeTailResponse, RpcError> {
+    async fn describe_tail(
+        &self,
+        request: v1::DescribeTailRequest,
+    ) -> Result<v1::DescribeTailResponse, RpcError> {
         let tenant = tenant(&request.tenant)?;
         let partition = self.partition(&request.partition)?;
         if request.is_live {
             *partition.live_read.lock() = Some(seam::now());
-            return partition.read(|head| head.describe_new(&tenant, request.watermark)).await;
+            return partition
+                .read(|head| head.describe_new(&tenant, request.watermark))
+                .await;
         }
-        partition.read(|head| head.describe(&tenant, request.watermark)).await
+        partition
+            .read(|head| head.describe(&tenant, request.watermark))
+            .await
     }
 
     async fn tail(
@@ -157,10 +200,17 @@ impl IngesterClient for Ingester {
         let positions = (request.watermark, request.through);
         let invalid = |message: String| RpcError::new(RpcErrorKind::Invalid, message);
         let predicate = Predicate::of_tail(signal, &request).map_err(|e| invalid(e.to_string()))?;
-        let columns: Result<Vec<Column>, _> =
-            request.columns.into_iter().map(|c| Column::from_proto(signal, c)).collect();
+        let columns: Result<Vec<Column>, _> = request
+            .columns
+            .into_iter()
+            .map(|c| Column::from_proto(signal, c))
+            .collect();
         let columns = columns.map_err(|e| invalid(e.to_string()))?;
-        if request.by_series || columns.iter().any(|column| matches!(column, Column::List(_))) {
+        if request.by_series
+            || columns
+                .iter()
+                .any(|column| matches!(column, Column::List(_)))
+        {
             let (ids, rest) = request.series_ids.as_chunks::<16>();
             if !rest.is_empty() {
                 return Err(invalid(format!(
@@ -168,17 +218,46 @@ impl IngesterClient for Ingester {
                     request.series_ids.len()
                 )));
             }
-            let ids: Vec<[u64; 2]> =
-                ids.iter().map(|id| u128::from_be_bytes(*id)).map(|id| [(id >> 64) as u64, id as u64]).collect();
-            partition.read_through(positions.1, |head| head.tail(&tenant, positions.0, positions.0)).await?;
-            let (head, names) = (partition.head.clone(), predicate.metric_names.unwrap_or_default());
-            let (time, services) = ((predicate.min_time, predicate.max_time), predicate.services.unwrap_or_default());
+            let ids: Vec<[u64; 2]> = ids
+                .iter()
+                .map(|id| u128::from_be_bytes(*id))
+                .map(|id| [(id >> 64) as u64, id as u64])
+                .collect();
+            partition
+                .read_through(positions.1, |head| {
+                    head.tail(&tenant, positions.0, positions.0)
+                })
+                .await?;
+            let (head, names) = (
+                partition.head.clone(),
+                predicate.metric_names.unwrap_or_default(),
+            );
+            let (time, services) = (
+                (predicate.min_time, predicate.max_time),
+                predicate.services.unwrap_or_default(),
+            );
             let series = seam::blocking(move || {
-                let may_be = |metric: &str| names.is_empty() || names.iter().any(|name| may_be_called(metric, name));
-                let (columns, services, words, ids) = (&columns[..], &services[..], &predicate.tokens[..], &ids[..]);
-                head.series(&tenant, &SeriesRequest { positions, time, columns, names: &may_be, services, words, ids })
+                let may_be = |metric: &str| {
+                    names.is_empty() || names.iter().any(|name| may_be_called(metric, name))
+                };
+                let (columns, services, words, ids) =
+                    (&columns[..], &services[..], &predicate.tokens[..], &ids[..]);
+                head.series(
+                    &tenant,
+                    &SeriesRequest {
+                        positions,
+                        time,
+                        columns,
+                        names: &may_be,
+                        services,
+                        words,
+                        ids,
+                    },
+                )
             });
-            let series = series.await.ok_or_else(|| RpcError::internal("the node is stopping"))?;
+            let series = series
+                .await
+                .ok_or_else(|| RpcError::internal("the node is stopping"))?;
             let series = series.map_err(|error| match error {
                 SeriesError::Tail(error) => partition.unreadable(error),
                 SeriesError::Block(error @ BlockError::Request(_)) => invalid(error.to_string()),
@@ -186,10 +265,15 @@ impl IngesterClient for Ingester {
             })?;
             return Ok(stream::iter(series.into_iter().map(Ok)).boxed());
         }
-        let pieces = partition.read_through(positions.1, |head| head.tail(&tenant, positions.0, positions.1)).await?;
+        let pieces = partition
+            .read_through(positions.1, |head| {
+                head.tail(&tenant, positions.0, positions.1)
+            })
+            .await?;
         let records = pieces.into_iter().filter_map(move |piece| {
             let rows = bonghwa_block::matching_rows(&piece, &columns, &predicate);
-            rows.map_err(|error| RpcError::internal(error.to_string())).transpose()
+            rows.map_err(|error| RpcError::internal(error.to_string()))
+                .transpose()
         });
         Ok(stream::iter(records).boxed())
     }
@@ -204,11 +288,16 @@ impl IngesterClient for Ingester {
 }
 
 /// Flushes all rows that the partition holds now.
-async fn flush_all(flusher: Arc<Flusher>, partition: Arc<Partition>) -> Result<Vec<String>, IngesterError> {
+async fn flush_all(
+    flusher: Arc<Flusher>,
+    partition: Arc<Partition>,
+) -> Result<Vec<String>, IngesterError> {
     let target = partition.head.applied();
     let mut blocks = Vec::new();
     while partition.head.watermark() < target {
-        let Some(path) = flusher.flush(&partition).await? else { break };
+        let Some(path) = flusher.flush(&partition).await? else {
+            break;
+        };
         blocks.push(path);
     }
     Ok(blocks)

@@ -1,8 +1,9 @@
 //! The ingester: hosts partitions, keeps the heads of those it leads, serves
 //! their tails and flushes them into blocks.
 //!
-//! `hosting::keep` opens a partition when the catalog assigns it to this node. `lifecycle::live` loads its head when
-//! this node becomes the leader. It also flushes and removes a partition that the catalog marks as sealed.
+//! `hosting::keep` opens a partition when the catalog assigns it to this node. `lifecycle::live`
+//! loads its head when this node becomes the leader. It also flushes and removes a partition that
+//! the catalog marks as sealed.
 //!
 //! The write path: [`IngesterClient::append`](bonghwa_protocol::IngesterClient::append) ->
 //! `partition::Partition::append` -> `frame::encode` -> `replog::Group::append`
@@ -37,8 +38,11 @@ pub enum IngesterError {
         /// The error that the replicated log returned.
         source: bonghwa_replog::Error,
     },
-    /// The log has an entry from a newer release. This build cannot read the entry, and would lose it.
-    #[error("partition {partition}: {message}; nothing was changed: start the version that wrote it")]
+    /// The log has an entry from a newer release. This build cannot read the entry, and would lose
+    /// it.
+    #[error(
+        "partition {partition}: {message}; nothing was changed: start the version that wrote it"
+    )]
     Newer {
         /// The partition's name.
         partition: String,

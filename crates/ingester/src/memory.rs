@@ -29,12 +29,15 @@ impl HeadMemory {
     /// Counts these bytes as used until the reservation is dropped.
     pub(crate) fn reserve(self: &Arc<Self>, bytes: usize) -> Reservation {
         self.add(bytes);
-        Reservation { memory: self.clone(), bytes }
+        Reservation {
+            memory: self.clone(),
+            bytes,
+        }
     }
 }
 
-/// The memory reserved for an accepted batch. It stays reserved until the batch is in the head or is dropped, even if
-/// the writer has stopped waiting.
+/// The memory reserved for an accepted batch. It stays reserved until the batch is in the head or
+/// is dropped, even if the writer has stopped waiting.
 pub(crate) struct Reservation {
     memory: Arc<HeadMemory>,
     bytes: usize,

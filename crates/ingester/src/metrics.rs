@@ -3,10 +3,13 @@
 use std::sync::LazyLock;
 
 use prometheus::{
-    Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, histogram_opts, opts,
+    Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts,
+    histogram_opts, opts,
 };
 
-fn registered<T: prometheus::core::Collector + Clone + 'static>(metric: prometheus::Result<T>) -> T {
+fn registered<T: prometheus::core::Collector + Clone + 'static>(
+    metric: prometheus::Result<T>,
+) -> T {
     match metric {
         Ok(metric) => {
             // Ignore the error for a duplicate name: only this file registers these metrics.
@@ -26,12 +29,18 @@ fn histogram(opts: HistogramOpts) -> Histogram {
 }
 
 pub(crate) static APPENDED_ROWS: LazyLock<IntCounterVec> = LazyLock::new(|| {
-    let opts = opts!("bonghwa_ingester_appended_rows_total", "Log records, points and spans acked by partitions here");
+    let opts = opts!(
+        "bonghwa_ingester_appended_rows_total",
+        "Log records, points and spans acked by partitions here"
+    );
     registered(IntCounterVec::new(opts, &["signal"]))
 });
 
 pub(crate) static APPENDED_BYTES: LazyLock<IntCounterVec> = LazyLock::new(|| {
-    let opts = opts!("bonghwa_ingester_appended_bytes_total", "Encoded batch bytes acked by partitions here");
+    let opts = opts!(
+        "bonghwa_ingester_appended_bytes_total",
+        "Encoded batch bytes acked by partitions here"
+    );
     registered(IntCounterVec::new(opts, &["signal"]))
 });
 
@@ -43,21 +52,33 @@ pub(crate) static HEAD_BYTES: LazyLock<IntGauge> = LazyLock::new(|| {
 });
 
 pub(crate) static QUEUE: LazyLock<IntGaugeVec> = LazyLock::new(|| {
-    let opts = opts!("bonghwa_ingester_queue_length", "Appends that wait for a partition's log");
+    let opts = opts!(
+        "bonghwa_ingester_queue_length",
+        "Appends that wait for a partition's log"
+    );
     registered(IntGaugeVec::new(opts, &["partition"]))
 });
 
 pub(crate) static OVERLOADED: LazyLock<IntCounter> = LazyLock::new(|| {
-    counter(opts!("bonghwa_ingester_overloaded_total", "Appends refused because heads or queues were full"))
+    counter(opts!(
+        "bonghwa_ingester_overloaded_total",
+        "Appends refused because heads or queues were full"
+    ))
 });
 
 pub(crate) static FLUSHES: LazyLock<IntCounterVec> = LazyLock::new(|| {
-    let opts = opts!("bonghwa_ingester_flushes_total", "Flushes by signal and outcome");
+    let opts = opts!(
+        "bonghwa_ingester_flushes_total",
+        "Flushes by signal and outcome"
+    );
     registered(IntCounterVec::new(opts, &["signal", "outcome"]))
 });
 
 pub(crate) static FLUSHED_BYTES: LazyLock<IntCounterVec> = LazyLock::new(|| {
-    let opts = opts!("bonghwa_ingester_flushed_bytes_total", "Bytes of the blocks written");
+    let opts = opts!(
+        "bonghwa_ingester_flushed_bytes_total",
+        "Bytes of the blocks written"
+    );
     registered(IntCounterVec::new(opts, &["signal"]))
 });
 

@@ -9,13 +9,14 @@ pub struct IngesterOptions {
     pub flush_bytes: usize,
     /// A partition is flushed when its oldest record has been in the head for this long.
     pub flush_age: Duration,
-    /// The memory limit for all heads of the node, in bytes. One head may use half of it. Above the limit, writers are
-    /// asked to retry later.
+    /// The memory limit for all heads of the node, in bytes. One head may use half of it. Above the
+    /// limit, writers are asked to retry later.
     pub head_bytes: usize,
-    /// How long flushed records stay readable for queries that use an older catalog. They are released earlier when the
-    /// heads hold over a quarter of `head_bytes`.
+    /// How long flushed records stay readable for queries that use an older catalog. They are
+    /// released earlier when the heads hold over a quarter of `head_bytes`.
     pub grace: Duration,
-    /// The maximum number of queued appends per partition. Above it, writers are asked to retry later.
+    /// The maximum number of queued appends per partition. Above it, writers are asked to retry
+    /// later.
     pub queue: usize,
     /// Queued batches are combined into one log entry up to this encoded size in bytes.
     pub entry_bytes: usize,
@@ -23,7 +24,8 @@ pub struct IngesterOptions {
     pub shutdown_flush: Duration,
     /// How long a query waits for a new leader to read its log into memory.
     pub load_patience: Duration,
-    /// How long a sealed partition stays after its last flush, so that writers can retry after a lost response.
+    /// How long a sealed partition stays after its last flush, so that writers can retry after a
+    /// lost response.
     pub seal_grace: Duration,
 }
 

@@ -1,4 +1,5 @@
-//! Detects the fields of log lines: their structured metadata, and the keys in JSON or logfmt bodies.
+//! Detects the fields of log lines: their structured metadata, and the keys in JSON or logfmt
+//! bodies.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,13 +31,21 @@ impl Fields {
             self.add_value(name, value);
         }
         if self.add_json(line, &line.text, &mut Vec::new()).is_err() {
-            // Accept only keys that start like a name, because `=` also occurs in lines that are not logfmt.
+            // Accept only keys that start like a name, because `=` also occurs in lines that are
+            // not logfmt.
             let is_name = |key: &str| key.starts_with(|c: char| c.is_alphabetic() || c == '_');
-            for (key, value) in logfmt::pairs(&line.text).flatten().filter(|(key, _)| is_name(key)) {
+            for (key, value) in logfmt::pairs(&line.text)
+                .flatten()
+                .filter(|(key, _)| is_name(key))
+            {
                 self.add_parsed(line, "logfmt", &[key.to_owned()], &value);
             }
         }
-        for (name, value) in line.labels.of(&[Category::Parsed]).filter(|(name, _)| !name.starts_with("__")) {
+        for (name, value) in line
+            .labels
+            .of(&[Category::Parsed])
+            .filter(|(name, _)| !name.starts_with("__"))
+        {
             self.add_value(name, value);
         }
     }
@@ -44,7 +53,8 @@ impl Fields {
     fn add_json(&mut self, line: &Line, object: &str, path: &mut Vec<String>) -> json::Outcome {
         json::members(object, &mut |key, raw| {
             path.push(key.to_owned());
-            let fits = path.len() <= json::MAX_DEPTH && path.iter().map(String::len).sum::<usize>() <= MAX_NAME_BYTES;
+            let fits = path.len() <= json::MAX_DEPTH
+                && path.iter().map(String::len).sum::<usize>() <= MAX_NAME_BYTES;
             if fits
                 && !raw.starts_with('[')
                 && self.add_json(line, raw, path).is_err()
@@ -56,10 +66,20 @@ impl Fields {
         })
     }
 
-    fn add_parsed(&mut self, line: &Line, parser: &'static str, keys: &[String], value: &str) -> Option<&mut Field> {
+    fn add_parsed(
+        &mut self,
+        line: &Line,
+        parser: &'static str,
+        keys: &[String],
+        value: &str,
+    ) -> Option<&mut Field> {
         let mut name = String::new();
         keys.iter().for_each(|key| push_label_name(&mut name, key));
-        if line.labels.iter().any(|(stored, _, category)| category != Category::Parsed && stored == name) {
+        if line
+            .labels
+            .iter()
+            .any(|(stored, _, category)| category != Category::Parsed && stored == name)
+        {
             name.push_str(EXTRACTED);
         }
         let field = self.add_value(&name, value)?;
@@ -68,7 +88,10 @@ impl Fields {
     }
 
     fn add_value(&mut self, name: &str, value: &str) -> Option<&mut Field> {
-        if name.is_empty() || value.is_empty() || self.0.len() >= MAX_FIELDS && !self.0.contains_key(name) {
+        if name.is_empty()
+            || value.is_empty()
+            || self.0.len() >= MAX_FIELDS && !self.0.contains_key(name)
+        {
             return None;
         }
         let field = self.0.entry(name.to_owned()).or_default();

@@ -32,10 +32,13 @@ impl TextTest {
 }
 
 impl LineFilter {
-    /// Creates a filter that keeps the lines which contain `value` or a backslash. A line with a backslash may hold the
-    /// value in escaped form.
+    /// Creates a filter that keeps the lines which contain `value` or a backslash. A line with a
+    /// backslash may hold the value in escaped form.
     pub fn may_yield(value: &str) -> Self {
-        LineFilter { negated: false, any: [value, "\\"].map(TextTest::contains).into() }
+        LineFilter {
+            negated: false,
+            any: [value, "\\"].map(TextTest::contains).into(),
+        }
     }
 
     /// Returns whether a log line passes the filter.
@@ -51,13 +54,16 @@ impl LineFilter {
     /// Returns the needles that a log line must contain to pass the filter.
     pub fn needles(&self) -> Needles {
         needles::either(self.any.iter().map(|test| match test {
-            TextTest::Contains(finder) if !self.negated => vec![vec![String::from_utf8_lossy(finder.needle()).into()]],
+            TextTest::Contains(finder) if !self.negated => {
+                vec![vec![String::from_utf8_lossy(finder.needle()).into()]]
+            }
             TextTest::Regex(regex) if !self.negated => needles::of_regex(regex.as_str()),
             _ => Vec::new(),
         }))
     }
 
-    /// Returns the search strings of a plain substring filter, such as `|= "a" or "b"`. Other filters give `None`.
+    /// Returns the search strings of a plain substring filter, such as `|= "a" or "b"`. Other
+    /// filters give `None`.
     pub fn texts(&self) -> Option<Vec<&Finder<'static>>> {
         let texts = self.any.iter().map(|test| match test {
             TextTest::Contains(finder) if !self.negated => Some(&**finder),
@@ -77,25 +83,33 @@ impl Addresses {
         let Some((address, bits)) = text.split_once('/') else {
             let (first, last) = text.split_once('-').unwrap_or((text, text));
             let (first, last): (IpAddr, IpAddr) = (first.parse().ok()?, last.parse().ok()?);
-            return (first <= last && first.is_ipv4() == last.is_ipv4()).then_some(Addresses(first..=last));
+            return (first <= last && first.is_ipv4() == last.is_ipv4())
+                .then_some(Addresses(first..=last));
         };
-        Some(Addresses(match (address.parse().ok()?, bits.parse().ok()?) {
-            (IpAddr::V4(address), bits @ ..=32) => {
-                let host = std::net::Ipv4Addr::from(u32::MAX.unbounded_shr(bits));
-                (address & !host).into()..=(address | host).into()
-            }
-            (IpAddr::V6(address), bits @ ..=128) => {
-                let host = std::net::Ipv6Addr::from(u128::MAX.unbounded_shr(bits));
-                (address & !host).into()..=(address | host).into()
-            }
-            _ => return None,
-        }))
+        Some(Addresses(
+            match (address.parse().ok()?, bits.parse().ok()?) {
+                (IpAddr::V4(address), bits @ ..=32) => {
+                    let host = std::net::Ipv4Addr::from(u32::MAX.unbounded_shr(bits));
+                    (address & !host).into()..=(address | host).into()
+                }
+                (IpAddr::V6(address), bits @ ..=128) => {
+                    let host = std::net::Ipv6Addr::from(u128::MAX.unbounded_shr(bits));
+                    (address & !host).into()..=(address | host).into()
+                }
+                _ => return None,
+            },
+        ))
     }
 
     fn occur_in(&self, text: &str) -> bool {
         let is_v6 = self.0.start().is_ipv6();
-        let in_address = |c: char| c.is_ascii_digit() || c == '.' || is_v6 && (c.is_ascii_hexdigit() || c == ':');
-        let holds = |word: &str| word.parse().is_ok_and(|address: IpAddr| self.0.contains(&address));
+        let in_address = |c: char| {
+            c.is_ascii_digit() || c == '.' || is_v6 && (c.is_ascii_hexdigit() || c == ':')
+        };
+        let holds = |word: &str| {
+            word.parse()
+                .is_ok_and(|address: IpAddr| self.0.contains(&address))
+        };
         let mut words = text.split(|c| !in_address(c)).filter(|word| word.len() > 1);
         words.any(|word| holds(word.trim_matches('.')) || holds(word.trim_matches(':')))
     }
@@ -124,19 +138,33 @@ impl Unit {
 #[derive(Clone, Debug)]
 pub(crate) enum LabelFilter {
     Text(Matcher),
-    Number { name: String, op: BinaryOp, unit: Unit, bound: f64 },
-    Ip { name: String, negated: bool, addresses: Addresses },
+    Number {
+        name: String,
+        op: BinaryOp,
+        unit: Unit,
+        bound: f64,
+    },
+    Ip {
+        name: String,
+        negated: bool,
+        addresses: Addresses,
+    },
     All(Vec<LabelFilter>),
     Any(Vec<LabelFilter>),
 }
 
 impl LabelFilter {
-    /// Returns whether a line passes the label filter. If a numeric filter cannot parse the label, the line passes and
-    /// gets the label `__error__`.
+    /// Returns whether a line passes the label filter. If a numeric filter cannot parse the label,
+    /// the line passes and gets the label `__error__`.
     pub fn matches(&self, labels: &mut LabelSet) -> bool {
         match self {
             LabelFilter::Text(matcher) => matcher.matches(labels.get(&matcher.name)),
-            LabelFilter::Number { name, op, unit, bound } => match labels.find(name).map(|text| unit.read(text)) {
+            LabelFilter::Number {
+                name,
+                op,
+                unit,
+                bound,
+            } => match labels.find(name).map(|text| unit.read(text)) {
                 None => false,
                 Some(Ok(value)) => float_op(*op, value, *bound) == 1.0,
                 Some(Err(details)) => {
@@ -145,9 +173,13 @@ impl LabelFilter {
                     true
                 }
             },
-            LabelFilter::Ip { name, negated, addresses } => {
-                labels.find(name).is_some_and(|value| addresses.occur_in(value) != *negated)
-            }
+            LabelFilter::Ip {
+                name,
+                negated,
+                addresses,
+            } => labels
+                .find(name)
+                .is_some_and(|value| addresses.occur_in(value) != *negated),
             LabelFilter::All(filters) => filters.iter().all(|filter| filter.matches(labels)),
             LabelFilter::Any(filters) => filters.iter().any(|filter| filter.matches(labels)),
         }
@@ -160,7 +192,9 @@ impl LabelFilter {
             | LabelFilter::Ip { name, .. } => {
                 wanted.add(name);
             }
-            LabelFilter::All(filters) | LabelFilter::Any(filters) => filters.iter().for_each(|f| f.add_names(wanted)),
+            LabelFilter::All(filters) | LabelFilter::Any(filters) => {
+                filters.iter().for_each(|f| f.add_names(wanted))
+            }
         }
     }
 }

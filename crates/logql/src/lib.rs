@@ -1,7 +1,8 @@
 //! LogQL, without I/O, clocks or async.
 //!
-//! [`Query::parse`] gives a [`Selector`] or a [`Metric`]. A selector's [`Pipeline`] filters and changes one [`Line`] at a
-//! time. A metric compiles to a plan of `timeseries`, and each of its [`Range`]s turns lines into [`Samples`].
+//! [`Query::parse`] gives a [`Selector`] or a [`Metric`]. A selector's [`Pipeline`] filters and
+//! changes one [`Line`] at a time. A metric compiles to a plan of `timeseries`, and each of its
+//! [`Range`]s turns lines into [`Samples`].
 
 mod compile;
 mod fields;

@@ -1,4 +1,5 @@
-//! A log line and its labels, on their way through a pipeline. Both reuse their buffers from line to line.
+//! A log line and its labels, on their way through a pipeline. Both reuse their buffers from line
+//! to line.
 
 use std::ops::Range;
 
@@ -19,8 +20,8 @@ pub struct Line {
     pub text: String,
     /// The line's stream labels, structured metadata and parsed labels.
     pub labels: LabelSet,
-    /// The original JSON line, if the distributor extracted the log body from it. The `json` stage parses this
-    /// original.
+    /// The original JSON line, if the distributor extracted the log body from it. The `json` stage
+    /// parses this original.
     pub envelope: Option<String>,
     /// The number that LogQL's `unwrap` stage read from a label.
     pub value: f64,
@@ -33,7 +34,8 @@ pub enum Category {
     Stream,
     /// Structured metadata.
     Metadata,
-    /// Structured metadata that Bonghwa adds but Loki does not. It is visible only to queries that name the label.
+    /// Structured metadata that Bonghwa adds but Loki does not. It is visible only to queries that
+    /// name the label.
     Hidden,
     /// A stage of the pipeline set the label.
     Parsed,
@@ -63,12 +65,19 @@ impl LabelSet {
     /// Returns the name, value and category of each label.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str, Category)> + Clone {
         let text = |range: &Range<usize>| &self.buffer[range.clone()];
-        self.labels.iter().map(move |(name, value, category)| (text(name), text(value), *category))
+        self.labels
+            .iter()
+            .map(move |(name, value, category)| (text(name), text(value), *category))
     }
 
     /// Returns the labels in the given categories, for example only the stream labels.
-    pub fn of<'a>(&'a self, categories: &'a [Category]) -> impl Iterator<Item = (&'a str, &'a str)> {
-        self.iter().filter(|label| categories.contains(&label.2)).map(|(name, value, _)| (name, value))
+    pub fn of<'a>(
+        &'a self,
+        categories: &'a [Category],
+    ) -> impl Iterator<Item = (&'a str, &'a str)> {
+        self.iter()
+            .filter(|label| categories.contains(&label.2))
+            .map(|(name, value, _)| (name, value))
     }
 
     /// Returns a label's value, if the line has the label.
@@ -89,8 +98,9 @@ impl LabelSet {
         self.push(name, value, category);
     }
 
-    /// Adds a label. If a stored label has the same name, the new name gets the suffix `_extracted`. If a parsed label
-    /// has the same name and is not empty, the new label is ignored.
+    /// Adds a label. If a stored label has the same name, the new name gets the suffix
+    /// `_extracted`. If a parsed label has the same name and is not empty, the new label is
+    /// ignored.
     pub fn add(&mut self, name: &str, value: &str, category: Category) {
         match self.position(name).map(|at| &self.labels[at]) {
             None => self.push(name, value, category),
@@ -104,7 +114,8 @@ impl LabelSet {
 
     /// Sorts the labels by name.
     pub fn sort(&mut self) {
-        self.labels.sort_unstable_by_key(|(name, ..)| &self.buffer.as_bytes()[name.clone()]);
+        self.labels
+            .sort_unstable_by_key(|(name, ..)| &self.buffer.as_bytes()[name.clone()]);
     }
 
     /// Returns the memory that the labels take, in bytes.
@@ -114,7 +125,8 @@ impl LabelSet {
 
     pub(crate) fn retain(&mut self, mut keep: impl FnMut(&str, &str, Category) -> bool) {
         let text = |range: &Range<usize>| &self.buffer[range.clone()];
-        self.labels.retain(|(name, value, category)| keep(text(name), text(value), *category));
+        self.labels
+            .retain(|(name, value, category)| keep(text(name), text(value), *category));
     }
 
     /// Sets `__error__` and its details, unless an earlier stage has failed.
@@ -122,17 +134,26 @@ impl LabelSet {
         if self.find(ERROR).is_none() {
             self.retain(|name, _, _| name != ERROR_DETAILS);
             self.append(ERROR, error, Category::Parsed);
-            self.append(ERROR_DETAILS, &details[..details.floor_char_boundary(500)], Category::Parsed);
+            self.append(
+                ERROR_DETAILS,
+                &details[..details.floor_char_boundary(500)],
+                Category::Parsed,
+            );
         }
     }
 
     fn position(&self, name: &str) -> Option<usize> {
-        self.labels.iter().position(|(own, ..)| &self.buffer.as_bytes()[own.clone()] == name.as_bytes())
+        self.labels
+            .iter()
+            .position(|(own, ..)| &self.buffer.as_bytes()[own.clone()] == name.as_bytes())
     }
 
     fn push(&mut self, name: &str, value: &str, category: Category) {
         if self.labels.len() >= MAX_LABELS || self.buffer.len() > MAX_LABEL_BYTES {
-            return self.fail("LabelLimitErr", "a line may have 2000 labels of 2 MiB: name the fields to extract");
+            return self.fail(
+                "LabelLimitErr",
+                "a line may have 2000 labels of 2 MiB: name the fields to extract",
+            );
         }
         self.append(name, value, category);
     }
@@ -140,7 +161,8 @@ impl LabelSet {
     fn append(&mut self, name: &str, value: &str, category: Category) {
         let (start, middle) = (self.buffer.len(), self.buffer.len() + name.len());
         self.buffer.extend([name, value]);
-        self.labels.push((start..middle, middle..self.buffer.len(), category));
+        self.labels
+            .push((start..middle, middle..self.buffer.len(), category));
     }
 }
 
@@ -172,8 +194,8 @@ impl Wanted {
         }
     }
 
-    /// Marks a label as needed. For `x_extracted` it also marks `x`, because parsers rename `x` when that name is
-    /// taken.
+    /// Marks a label as needed. For `x_extracted` it also marks `x`, because parsers rename `x`
+    /// when that name is taken.
     pub fn add(&mut self, name: &str) {
         for name in [name, name.strip_suffix(EXTRACTED).unwrap_or(name)] {
             if let (false, Wanted::Only(names)) = (self.has(name), &mut *self) {
@@ -189,8 +211,14 @@ pub fn push_label_name(name: &mut String, key: &str) {
     if !key.is_empty() && (!name.is_empty() || key.starts_with(|c: char| c.is_ascii_digit())) {
         name.push('_');
     }
-    if key.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_') {
+    if key
+        .bytes()
+        .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+    {
         return name.push_str(key);
     }
-    name.extend(key.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }));
+    name.extend(
+        key.chars()
+            .map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }),
+    );
 }

@@ -6,8 +6,8 @@ use crate::json;
 
 type Pair<'a> = (&'a str, Cow<'a, str>);
 
-/// Returns the pairs of a line. A key that stands alone has an empty value. After an error, reading goes on with the
-/// next word.
+/// Returns the pairs of a line. A key that stands alone has an empty value. After an error, reading
+/// goes on with the next word.
 pub fn pairs(mut rest: &str) -> impl Iterator<Item = Result<Pair<'_>, &'static str>> {
     std::iter::from_fn(move || {
         rest = &rest[rest.bytes().position(|byte| byte > b' ')?..];
@@ -24,7 +24,8 @@ fn pair<'a>(rest: &mut &'a str) -> Result<Pair<'a>, &'static str> {
         *rest = after;
         if after.starts_with('"') {
             let (end, all) = (quoted_length(after), std::mem::take(rest));
-            (value, *rest) = all.split_at(end.ok_or("logfmt syntax error: unterminated quoted value")?);
+            (value, *rest) =
+                all.split_at(end.ok_or("logfmt syntax error: unterminated quoted value")?);
             return Ok((key, json::text(value)));
         }
         value = word(rest);
@@ -37,7 +38,10 @@ fn pair<'a>(rest: &mut &'a str) -> Result<Pair<'a>, &'static str> {
 }
 
 fn word<'a>(rest: &mut &'a str) -> &'a str {
-    let end = rest.bytes().position(|byte| matches!(byte, 0..=b' ' | b'=' | b'"')).unwrap_or(rest.len());
+    let end = rest
+        .bytes()
+        .position(|byte| matches!(byte, 0..=b' ' | b'=' | b'"'))
+        .unwrap_or(rest.len());
     let word = &rest[..end];
     *rest = &rest[end..];
     word

@@ -65,27 +65,41 @@ impl Metric {
         self.ranges.iter().find(|range| range.span == span)
     }
 
-    /// Returns whether the query can return a series because log lines are absent, as `absent_over_time` does.
+    /// Returns whether the query can return a series because log lines are absent, as
+    /// `absent_over_time` does.
     pub fn tests_absence(&self) -> bool {
         fn fills_in(expr: &Expr) -> bool {
             match expr {
                 Expr::Number(_) | Expr::Range(_) => false,
                 Expr::Vector(_) => true,
-                Expr::Aggregate { inner, .. } | Expr::Sort(_, inner) | Expr::LabelReplace(inner, _) => fills_in(inner),
-                Expr::Binary(left, by, right) => by.op == BinaryOp::Unless || fills_in(left) || fills_in(right),
+                Expr::Aggregate { inner, .. }
+                | Expr::Sort(_, inner)
+                | Expr::LabelReplace(inner, _) => fills_in(inner),
+                Expr::Binary(left, by, right) => {
+                    by.op == BinaryOp::Unless || fills_in(left) || fills_in(right)
+                }
             }
         }
-        fills_in(&self.root) || self.ranges.iter().any(|range| range.function == Function::AbsentOverTime)
+        fills_in(&self.root)
+            || self
+                .ranges
+                .iter()
+                .any(|range| range.function == Function::AbsentOverTime)
     }
 }
 
 impl Range {
     /// Returns the labels that tell series apart.
     pub fn output(&self) -> Wanted {
-        if self.grouping.without { Wanted::All } else { Wanted::of(&self.grouping.labels) }
+        if self.grouping.without {
+            Wanted::All
+        } else {
+            Wanted::of(&self.grouping.labels)
+        }
     }
 
-    /// Returns how the values of several log lines can be merged into one sample without changing the result.
+    /// Returns how the values of several log lines can be merged into one sample without changing
+    /// the result.
     pub fn merge(&self) -> Merge {
         match self.function {
             Function::SumOverTime | Function::AbsentOverTime => Merge::Sum,
@@ -95,16 +109,30 @@ impl Range {
         }
     }
 
-    /// Reduces a line's labels to the sorted labels of its series. Fails if a stage has failed on the line.
+    /// Reduces a line's labels to the sorted labels of its series. Fails if a stage has failed on
+    /// the line.
     pub fn to_series(&self, labels: &mut LabelSet) -> Result<(), String> {
-        if let Some(error) = labels.find(ERROR).filter(|error| !error.is_empty() && !self.asks_for_errors()) {
+        if let Some(error) = labels
+            .find(ERROR)
+            .filter(|error| !error.is_empty() && !self.asks_for_errors())
+        {
             let details = labels.get(ERROR_DETAILS);
-            return Err(format!("pipeline error: '{error}' ({details}): skip such lines with | {ERROR}=\"\""));
+            return Err(format!(
+                "pipeline error: '{error}' ({details}): skip such lines with | {ERROR}=\"\""
+            ));
         }
-        let Grouping { without, labels: names } = &self.grouping;
+        let Grouping {
+            without,
+            labels: names,
+        } = &self.grouping;
         labels.retain(|name, value, category| {
             let is_named = names.iter().any(|own| own == name);
-            !value.is_empty() && if *without { !is_named && category != Category::Hidden } else { is_named }
+            !value.is_empty()
+                && if *without {
+                    !is_named && category != Category::Hidden
+                } else {
+                    is_named
+                }
         });
         labels.sort();
         Ok(())
@@ -117,8 +145,8 @@ impl Range {
             || !self.grouping.without && self.grouping.labels.iter().any(|name| name == ERROR)
     }
 
-    /// Applies the `by` or `without` clause of the enclosing aggregation to this range aggregation, so that fewer
-    /// labels are read. Does nothing if that could change the result.
+    /// Applies the `by` or `without` clause of the enclosing aggregation to this range aggregation,
+    /// so that fewer labels are read. Does nothing if that could change the result.
     pub(crate) fn group_early(&mut self, op: AggregateOp, outer: &Grouping) {
         use {AggregateOp as Op, Function as F};
         if !matches!(
@@ -127,10 +155,14 @@ impl Range {
         ) {
             return;
         }
-        let keeps = |grouping: &Grouping, name: &String| grouping.labels.contains(name) != grouping.without;
+        let keeps =
+            |grouping: &Grouping, name: &String| grouping.labels.contains(name) != grouping.without;
         let (own, without) = (&self.grouping, self.grouping.without && outer.without);
         let names = own.labels.iter().chain(&outer.labels);
-        let labels = names.filter(|name| without || keeps(own, name) && keeps(outer, name)).cloned().collect();
+        let labels = names
+            .filter(|name| without || keeps(own, name) && keeps(outer, name))
+            .cloned()
+            .collect();
         self.grouping = Grouping { without, labels };
     }
 }

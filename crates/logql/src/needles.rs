@@ -1,13 +1,17 @@
-//! Finds the needles that a log line must contain to match a regular expression. They are looked up in the gram index.
+//! Finds the needles that a log line must contain to match a regular expression. They are looked up
+//! in the gram index.
 
 use regex_syntax::hir::{Class, Hir, HirKind};
 
-/// Lists of needles. A log line must contain at least one needle from every list, ignoring ASCII case.
+/// Lists of needles. A log line must contain at least one needle from every list, ignoring ASCII
+/// case.
 pub type Needles = Vec<Vec<String>>;
 
 /// Returns the needles of a pattern in the syntax of the `regex` crate.
 pub fn of_regex(pattern: &str) -> Needles {
-    regex_syntax::parse(pattern).map(|tree| of_tree(&tree)).unwrap_or_default()
+    regex_syntax::parse(pattern)
+        .map(|tree| of_tree(&tree))
+        .unwrap_or_default()
 }
 
 /// Returns the needles for a case-insensitive search for this string.
@@ -21,7 +25,11 @@ pub fn either(alternatives: impl IntoIterator<Item = Needles>) -> Needles {
     if alternatives.len() == 1 {
         return alternatives.remove(0);
     }
-    let longest = |needles: Needles| needles.into_iter().max_by_key(|texts| texts.iter().map(String::len).min());
+    let longest = |needles: Needles| {
+        needles
+            .into_iter()
+            .max_by_key(|texts| texts.iter().map(String::len).min())
+    };
     let lists: Option<Needles> = alternatives.into_iter().map(longest).collect();
     lists.map(|lists| lists.concat()).into_iter().collect()
 }
@@ -36,13 +44,17 @@ fn of_tree(tree: &Hir) -> Needles {
                 Some(text) => vec![vec![text]],
                 None => of_tree(&run[0]),
             };
-            trees.chunk_by(|a, b| literal(a).is_some() && literal(b).is_some()).flat_map(of_run).collect()
+            trees
+                .chunk_by(|a, b| literal(a).is_some() && literal(b).is_some())
+                .flat_map(of_run)
+                .collect()
         }
         _ => literal(tree).map(|text| vec![text]).into_iter().collect(),
     }
 }
 
-/// If a parsed regular expression matches only one string, ignoring ASCII case, returns that string.
+/// If a parsed regular expression matches only one string, ignoring ASCII case, returns that
+/// string.
 fn literal(tree: &Hir) -> Option<String> {
     match tree.kind() {
         HirKind::Literal(text) => String::from_utf8(text.0.to_vec()).ok(),
@@ -50,7 +62,8 @@ fn literal(tree: &Hir) -> Option<String> {
             let letter = Some(class.ranges().first()?.start()).filter(char::is_ascii_alphabetic)?;
             let any_case = regex_syntax::parse(&format!("(?i){letter}")).ok()?;
             let mut members = class.iter().flat_map(|range| range.start()..=range.end());
-            (any_case == *tree || members.all(|c| c.eq_ignore_ascii_case(&letter))).then(|| letter.to_string())
+            (any_case == *tree || members.all(|c| c.eq_ignore_ascii_case(&letter)))
+                .then(|| letter.to_string())
         }
         _ => None,
     }
@@ -70,7 +83,10 @@ mod tests {
             ("refused|.", ""),
             ("(refused)*[ab]", ""),
         ] {
-            assert_eq!(Vec::from_iter(super::of_regex(pattern).iter().map(|any| any.join("|"))).join("&"), expected);
+            assert_eq!(
+                Vec::from_iter(super::of_regex(pattern).iter().map(|any| any.join("|"))).join("&"),
+                expected
+            );
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Turns the values of lines into the samples of a series.
 //!
-//! A range aggregation reads one time window per step. The starts and ends of these windows cut time into buckets. All
-//! lines in a bucket belong to the same windows, so they can be merged into one sample. Memory use then depends on the
-//! number of steps, not of lines.
+//! A range aggregation reads one time window per step. The starts and ends of these windows cut
+//! time into buckets. All lines in a bucket belong to the same windows, so they can be merged into
+//! one sample. Memory use then depends on the number of steps, not of lines.
 
 use std::ops::RangeInclusive;
 
@@ -23,7 +23,8 @@ pub enum Merge {
     Never,
 }
 
-/// Cuts a query's time range into buckets whose log lines can be merged into one sample. Times are Unix nanoseconds.
+/// Cuts a query's time range into buckets whose log lines can be merged into one sample. Times are
+/// Unix nanoseconds.
 #[derive(Clone, Copy, Debug)]
 pub struct Buckets {
     /// The start of the time window of the query's first step, exclusive.
@@ -37,10 +38,26 @@ pub struct Buckets {
 impl Buckets {
     /// Creates the buckets for the windows of a selection.
     pub fn new(selection: &Selection) -> Self {
-        let Selection { min_ms, max_ms, range_ms, step_ms, .. } = *selection;
-        let step_ms = if max_ms - min_ms < range_ms { range_ms } else { step_ms };
-        let [start, end, range, step] = [min_ms - 1, max_ms, range_ms, step_ms].map(|ms| ms.saturating_mul(MILLI));
-        Buckets { start, end, range, step }
+        let Selection {
+            min_ms,
+            max_ms,
+            range_ms,
+            step_ms,
+            ..
+        } = *selection;
+        let step_ms = if max_ms - min_ms < range_ms {
+            range_ms
+        } else {
+            step_ms
+        };
+        let [start, end, range, step] =
+            [min_ms - 1, max_ms, range_ms, step_ms].map(|ms| ms.saturating_mul(MILLI));
+        Buckets {
+            start,
+            end,
+            range,
+            step,
+        }
     }
 
     /// Returns the time range that covers the windows of all query steps.
@@ -54,13 +71,14 @@ impl Buckets {
         time.saturating_add(a.max(b) - self.step + 1)..=time.saturating_add(a.min(b))
     }
 
-    /// Returns whether any query step reads this timestamp. A range such as `[1m]` leaves gaps if the step is longer.
+    /// Returns whether any query step reads this timestamp. A range such as `[1m]` leaves gaps if
+    /// the step is longer.
     pub fn is_in_window(&self, time: i64) -> bool {
         self.until(self.end, time) < self.range
     }
 
-    /// Returns the duration from `time` to the next window boundary. The boundary at `edge` repeats once per query
-    /// step.
+    /// Returns the duration from `time` to the next window boundary. The boundary at `edge` repeats
+    /// once per query step.
     fn until(&self, edge: i64, time: i64) -> i64 {
         (edge.rem_euclid(self.step) - time.rem_euclid(self.step)).rem_euclid(self.step)
     }
@@ -75,7 +93,8 @@ pub struct Samples {
 }
 
 impl Samples {
-    /// Adds a sample. Only samples with equal times are merged, so callers round the time up to the end of its bucket.
+    /// Adds a sample. Only samples with equal times are merged, so callers round the time up to the
+    /// end of its bucket.
     #[inline]
     pub fn add(&mut self, time: i64, value: f64, merge: Merge) {
         match (self.samples.last_mut().filter(|last| last.0 == time), merge) {
@@ -88,7 +107,10 @@ impl Samples {
 
     /// Adds samples of the same series that were collected separately.
     pub fn extend(&mut self, other: Samples, merge: Merge) {
-        other.samples.into_iter().for_each(|(time, value)| self.add(time, value, merge));
+        other
+            .samples
+            .into_iter()
+            .for_each(|(time, value)| self.add(time, value, merge));
         if merge != Merge::Never && self.count() > 2 * self.merged + 4 {
             self.sort(merge);
         }
@@ -99,16 +121,22 @@ impl Samples {
         self.samples.len()
     }
 
-    /// Returns the sorted times, rounded up to Unix milliseconds, and their values. Times may repeat.
+    /// Returns the sorted times, rounded up to Unix milliseconds, and their values. Times may
+    /// repeat.
     pub fn finish(mut self, merge: Merge) -> (Vec<i64>, Vec<f64>) {
         self.sort(merge);
-        self.samples.into_iter().map(|(time, value)| ((time - 1).div_euclid(MILLI) + 1, value)).unzip()
+        self.samples
+            .into_iter()
+            .map(|(time, value)| ((time - 1).div_euclid(MILLI) + 1, value))
+            .unzip()
     }
 
     fn sort(&mut self, merge: Merge) {
         self.samples.sort_by_key(|(time, _)| *time);
         if merge != Merge::Never {
-            std::mem::take(&mut self.samples).into_iter().for_each(|(time, value)| self.add(time, value, merge));
+            std::mem::take(&mut self.samples)
+                .into_iter()
+                .for_each(|(time, value)| self.add(time, value, merge));
         }
         self.merged = self.count();
     }

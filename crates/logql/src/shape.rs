@@ -4,20 +4,23 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-/// Matches ids and addresses: words with a digit or `@`, including words attached by punctuation. Also matches words
-/// such as `<init>`, which a LogQL pattern would mistake for a capture.
-const ID: &str = "<[A-Za-z0-9_]+>|(?:[A-Za-z0-9_]+[-.:/])*[A-Za-z0-9_]*[0-9@](?:[-.:/+~]?[A-Za-z0-9_@])*";
+/// Matches ids and addresses: words with a digit or `@`, including words attached by punctuation.
+/// Also matches words such as `<init>`, which a LogQL pattern would mistake for a capture.
+const ID: &str =
+    "<[A-Za-z0-9_]+>|(?:[A-Za-z0-9_]+[-.:/])*[A-Za-z0-9_]*[0-9@](?:[-.:/+~]?[A-Za-z0-9_@])*";
 /// A LogQL pattern describes only this many leading bytes of a line.
 const PATTERN_BYTES: usize = 1_000;
 
 static IDS: LazyLock<Option<Regex>> = LazyLock::new(|| Regex::new(ID).ok());
-static VARIABLE: LazyLock<Option<Regex>> = LazyLock::new(|| Regex::new(&format!(r#""[^"]*"|\B'[^']*'|{ID}"#)).ok());
+static VARIABLE: LazyLock<Option<Regex>> =
+    LazyLock::new(|| Regex::new(&format!(r#""[^"]*"|\B'[^']*'|{ID}"#)).ok());
 
 /// The constant parts of a log line. The variable text between them is left out.
 pub struct Shape<'a>(Vec<&'a str>);
 
 impl<'a> Shape<'a> {
-    /// Extracts the constant parts of a log line. Returns `None` if they are too short to recognize the line.
+    /// Extracts the constant parts of a log line. Returns `None` if they are too short to recognize
+    /// the line.
     pub fn of(text: &'a str) -> Option<Self> {
         let parts: Vec<&str> = VARIABLE.as_ref()?.split(text.lines().next()?).collect();
         (parts.concat().chars().filter(|c| c.is_alphabetic()).count() >= 4).then_some(Shape(parts))
@@ -25,15 +28,29 @@ impl<'a> Shape<'a> {
 
     /// Returns a SQL LIKE pattern that matches lines which begin with these constant parts.
     pub fn pattern(&self) -> String {
-        self.0.iter().map(|part| part.replace('\\', r"\\").replace('%', r"\%").replace('_', r"\_") + "%").collect()
+        self.0
+            .iter()
+            .map(|part| {
+                part.replace('\\', r"\\")
+                    .replace('%', r"\%")
+                    .replace('_', r"\_")
+                    + "%"
+            })
+            .collect()
     }
 
-    /// Returns a pattern for LogQL's `|>` filter: the line with `<_>` in place of variable text, such as numbers and
-    /// ids.
+    /// Returns a pattern for LogQL's `|>` filter: the line with `<_>` in place of variable text,
+    /// such as numbers and ids.
     pub fn logql(text: &str) -> Option<String> {
-        let first = text[..text.floor_char_boundary(PATTERN_BYTES)].lines().next()?;
+        let first = text[..text.floor_char_boundary(PATTERN_BYTES)]
+            .lines()
+            .next()?;
         // In JSON and logfmt, quoted text is often constant, so it stays in the pattern.
-        let variable = if first.contains("\":") || first.contains("=\"") { &IDS } else { &VARIABLE };
+        let variable = if first.contains("\":") || first.contains("=\"") {
+            &IDS
+        } else {
+            &VARIABLE
+        };
         let parts = variable.as_ref()?.split(first);
         let mut parts = parts.chain((first.len() < text.len()).then_some(""));
         let mut pattern = parts.next()?.to_owned();
@@ -55,8 +72,13 @@ mod tests {
 
     #[test]
     fn variable_parts_are_masked() {
-        let shape = Shape::of("can't bill 'Kim' a@b.c at 10.0.0.1:80, 5% of abcd-12ef: no_rate\n at x").unwrap();
-        assert_eq!(shape.shown(), "can't bill <id> <id> at <id>, <id>% of <id>: no_rate");
+        let shape =
+            Shape::of("can't bill 'Kim' a@b.c at 10.0.0.1:80, 5% of abcd-12ef: no_rate\n at x")
+                .unwrap();
+        assert_eq!(
+            shape.shown(),
+            "can't bill <id> <id> at <id>, <id>% of <id>: no_rate"
+        );
         assert_eq!(shape.pattern(), r"can't bill % % at %, %\% of %: no\_rate%");
         assert!(Shape::of(r#"{"a": 1}"#).is_none());
     }

@@ -10,9 +10,16 @@ use crate::state::State;
 
 impl State {
     pub(crate) fn commit_compaction(&mut self, command: &v1::CommitCompaction) -> Verdict {
-        let v1::CommitCompaction { removed, added, dropped, removed_at } = command;
+        let v1::CommitCompaction {
+            removed,
+            added,
+            dropped,
+            removed_at,
+        } = command;
         if removed.is_empty() {
-            return Err(invalid("removed is empty: name the blocks that the new ones replace"));
+            return Err(invalid(
+                "removed is empty: name the blocks that the new ones replace",
+            ));
         }
         if self.is_done(command) {
             // A retry after a lost response. The compaction is already committed.
@@ -28,10 +35,14 @@ impl State {
                 ))
             })?;
             if !paths.insert(path.as_str()) {
-                return Err(invalid(format!("removed has the block {path:?} twice: list each once")));
+                return Err(invalid(format!(
+                    "removed has the block {path:?} twice: list each once"
+                )));
             }
             if *signal.get_or_insert(block.signal) != block.signal {
-                return Err(invalid(format!("removed has the block {path:?} of another signal: compact one signal")));
+                return Err(invalid(format!(
+                    "removed has the block {path:?} of another signal: compact one signal"
+                )));
             }
             for rows in &block.tenants {
                 *balance.entry(&rows.tenant).or_default() += rows.items;
@@ -41,7 +52,10 @@ impl State {
         for block in added {
             self.check_compacted(block, signal)?;
             if !paths.insert(block.path.as_str()) {
-                return Err(invalid(format!("added has the block {:?} twice: list each once", block.path)));
+                return Err(invalid(format!(
+                    "added has the block {:?} twice: list each once",
+                    block.path
+                )));
             }
             for rows in &block.tenants {
                 *left.entry(&rows.tenant).or_default() += rows.items;
@@ -55,7 +69,10 @@ impl State {
         left.retain(|_, items| *items > 0);
         if balance != left {
             let tenants: BTreeSet<&str> = balance.keys().chain(left.keys()).copied().collect();
-            let wrong = tenants.into_iter().find(|tenant| balance.get(tenant) != left.get(tenant)).unwrap_or_default();
+            let wrong = tenants
+                .into_iter()
+                .find(|tenant| balance.get(tenant) != left.get(tenant))
+                .unwrap_or_default();
             let count = |side: &BTreeMap<&str, u64>| side.get(wrong).copied().unwrap_or(0);
             return Err(invalid(format!(
                 "tenant {wrong} has {} items in the blocks removed, and {} in those added and dropped: keep every row, or say that it was dropped",
@@ -63,24 +80,48 @@ impl State {
                 count(&left)
             )));
         }
-        let written = removed.iter().filter_map(|path| self.catalog.block(path)).map(|block| block.written).max();
-        let as_late = |block: &v1::Block| v1::Block { written: written.unwrap_or(0), ..block.clone() };
-        let garbage = removed.iter().map(|path| v1::Garbage { path: path.clone(), removed_at: *removed_at });
+        let written = removed
+            .iter()
+            .filter_map(|path| self.catalog.block(path))
+            .map(|block| block.written)
+            .max();
+        let as_late = |block: &v1::Block| v1::Block {
+            written: written.unwrap_or(0),
+            ..block.clone()
+        };
+        let garbage = removed.iter().map(|path| v1::Garbage {
+            path: path.clone(),
+            removed_at: *removed_at,
+        });
         let change = v1::Change {
             garbage: garbage.collect(),
             removed_blocks: removed.clone(),
             blocks: added.iter().map(as_late).collect(),
             ..Default::default()
         };
-        Ok(Done { change: Some(change), outcome: None })
+        Ok(Done {
+            change: Some(change),
+            outcome: None,
+        })
     }
 
     /// Returns whether the catalog already reflects this compaction.
     fn is_done(&self, command: &v1::CommitCompaction) -> bool {
-        command.removed.iter().all(|path| self.catalog.is_garbage(path))
+        command
+            .removed
+            .iter()
+            .all(|path| self.catalog.is_garbage(path))
             && command.added.iter().all(|block| {
-                let same = |there: &v1::Block| *there == v1::Block { written: there.written, ..block.clone() };
-                self.catalog.block(&block.path).is_some_and(|there| same(there))
+                let same = |there: &v1::Block| {
+                    *there
+                        == v1::Block {
+                            written: there.written,
+                            ..block.clone()
+                        }
+                };
+                self.catalog
+                    .block(&block.path)
+                    .is_some_and(|there| same(there))
             })
     }
 
@@ -91,10 +132,14 @@ impl State {
             return Err(invalid("added has a block without a path: name its object"));
         }
         if self.catalog.block(path).is_some() || self.catalog.is_garbage(path) {
-            return Err(conflict(format!("block {path} was there already: write the object under a new path")));
+            return Err(conflict(format!(
+                "block {path} was there already: write the object under a new path"
+            )));
         }
         if block.level == 0 {
-            return Err(invalid(format!("block {path} has the level 0: a compaction writes level 1 and up")));
+            return Err(invalid(format!(
+                "block {path} has the level 0: a compaction writes level 1 and up"
+            )));
         }
         if Some(block.signal) != signal {
             return Err(invalid(format!(
@@ -104,9 +149,15 @@ impl State {
         }
         for (at, rows) in block.tenants.iter().enumerate() {
             let tenant = &rows.tenant;
-            TenantId::new(tenant).map_err(|e| invalid(format!("block {path} has the tenant {tenant:?}: {e}")))?;
-            if block.tenants[..at].iter().any(|other| other.tenant == *tenant) {
-                return Err(invalid(format!("block {path} lists the tenant {tenant} twice: list each once")));
+            TenantId::new(tenant)
+                .map_err(|e| invalid(format!("block {path} has the tenant {tenant:?}: {e}")))?;
+            if block.tenants[..at]
+                .iter()
+                .any(|other| other.tenant == *tenant)
+            {
+                return Err(invalid(format!(
+                    "block {path} lists the tenant {tenant} twice: list each once"
+                )));
             }
             if rows.min_time > rows.max_time {
                 return Err(invalid(format!(
@@ -120,12 +171,21 @@ impl State {
 
     /// Removes deleted objects from the garbage list. Other paths are ignored.
     pub(crate) fn collect_garbage(&mut self, command: &v1::CollectGarbage) -> Verdict {
-        let known = command.paths.iter().filter(|path| self.catalog.is_garbage(path));
+        let known = command
+            .paths
+            .iter()
+            .filter(|path| self.catalog.is_garbage(path));
         let collected: Vec<String> = known.cloned().collect();
         if collected.is_empty() {
             return Ok(Done::default());
         }
-        let change = v1::Change { collected_garbage: collected, ..Default::default() };
-        Ok(Done { change: Some(change), outcome: None })
+        let change = v1::Change {
+            collected_garbage: collected,
+            ..Default::default()
+        };
+        Ok(Done {
+            change: Some(change),
+            outcome: None,
+        })
     }
 }

@@ -1,5 +1,6 @@
-//! The control loop of meta's leader. It tracks node heartbeats and places partitions ([`crate::placement`]). Only its
-//! decisions are replicated, so a new leader restarts every node's timeout.
+//! The control loop of meta's leader. It tracks node heartbeats and places partitions
+//! ([`crate::placement`]). Only its decisions are replicated, so a new leader restarts every node's
+//! timeout.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -55,9 +56,14 @@ impl Liveness {
         self.0.lock().clear();
     }
 
-    /// Returns the time since the node's last heartbeat. For a node without one, counting starts now.
+    /// Returns the time since the node's last heartbeat. For a node without one, counting starts
+    /// now.
     fn silence(&self, node: u64) -> Duration {
-        self.0.lock().entry(node).or_insert_with(seam::now).elapsed()
+        self.0
+            .lock()
+            .entry(node)
+            .or_insert_with(seam::now)
+            .elapsed()
     }
 }
 
@@ -107,13 +113,29 @@ fn judge(catalog: &Catalog, liveness: &Liveness, options: ControlOptions) -> Vec
         let (state, silence) = (node.effective_state(), liveness.silence(node.id));
         let to = match state {
             NodeState::Active if silence >= options.unreachable_after => NodeState::Unreachable,
-            NodeState::Lost if silence < options.unreachable_after && node.drain => NodeState::Draining,
-            NodeState::Unreachable | NodeState::Lost if silence < options.unreachable_after => NodeState::Active,
-            NodeState::Unreachable | NodeState::Draining if silence >= options.lost_after => NodeState::Lost,
+            NodeState::Lost if silence < options.unreachable_after && node.drain => {
+                NodeState::Draining
+            }
+            NodeState::Unreachable | NodeState::Lost if silence < options.unreachable_after => {
+                NodeState::Active
+            }
+            NodeState::Unreachable | NodeState::Draining if silence >= options.lost_after => {
+                NodeState::Lost
+            }
             _ => return None,
         };
-        tracing::info!(node = node.name, from = state.as_str_name(), to = to.as_str_name(), ?silence, "a node's state");
-        Some(Kind::SetNodeState(v1::SetNodeState { node: node.id, state: to.into(), from: state.into() }))
+        tracing::info!(
+            node = node.name,
+            from = state.as_str_name(),
+            to = to.as_str_name(),
+            ?silence,
+            "a node's state"
+        );
+        Some(Kind::SetNodeState(v1::SetNodeState {
+            node: node.id,
+            state: to.into(),
+            from: state.into(),
+        }))
     };
     catalog.nodes().filter_map(|node| judge_one(node)).collect()
 }
@@ -129,7 +151,11 @@ async fn execute(group: &Group, kind: Kind) -> bool {
         }
     };
     let result = v1::CommandResult::decode(appended.response);
-    if let Ok(v1::CommandResult { outcome: Some(v1::command_result::Outcome::Rejection(rejection)), .. }) = result {
+    if let Ok(v1::CommandResult {
+        outcome: Some(v1::command_result::Outcome::Rejection(rejection)),
+        ..
+    }) = result
+    {
         tracing::debug!(what, rejection.message, "a decision of meta came too late");
         return false;
     }

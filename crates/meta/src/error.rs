@@ -1,4 +1,5 @@
-//! Errors in maintaining the catalog. A disallowed command is not an error: its result carries a rejection.
+//! Errors in maintaining the catalog. A disallowed command is not an error: its result carries a
+//! rejection.
 
 use bonghwa_protocol::{RpcError, RpcErrorKind};
 
@@ -12,7 +13,9 @@ pub enum MetaError {
     #[error("meta's stored state has version {0}, this build reads up to {known}: upgrade this node", known = crate::stored::VERSION)]
     Version(u8),
     /// The stored state is damaged.
-    #[error("meta's stored state is damaged: {0}; restore it from another meta node or with `bonghwa meta rebuild`")]
+    #[error(
+        "meta's stored state is damaged: {0}; restore it from another meta node or with `bonghwa meta rebuild`"
+    )]
     Damaged(String),
     /// The log holds a command that only a newer release knows.
     #[error(
@@ -25,7 +28,9 @@ impl From<MetaError> for RpcError {
     fn from(error: MetaError) -> Self {
         let kind = match &error {
             MetaError::Log(log) => log_kind(log),
-            MetaError::Version(_) | MetaError::Damaged(_) | MetaError::UnknownCommand(_) => RpcErrorKind::Internal,
+            MetaError::Version(_) | MetaError::Damaged(_) | MetaError::UnknownCommand(_) => {
+                RpcErrorKind::Internal
+            }
         };
         RpcError::new(kind, error.to_string())
     }
@@ -34,11 +39,13 @@ impl From<MetaError> for RpcError {
 fn log_kind(error: &bonghwa_replog::Error) -> RpcErrorKind {
     use bonghwa_replog::Error;
     match error {
-        Error::NotLeader { leader, .. } => {
-            RpcErrorKind::NotLeader { leader: leader.as_ref().map(|(_, address)| address.clone()) }
-        }
+        Error::NotLeader { leader, .. } => RpcErrorKind::NotLeader {
+            leader: leader.as_ref().map(|(_, address)| address.clone()),
+        },
         Error::Timeout { .. } => RpcErrorKind::Timeout,
-        Error::Uncertain { .. } | Error::ShutDown { .. } | Error::UnknownGroup { .. } => RpcErrorKind::Unavailable,
+        Error::Uncertain { .. } | Error::ShutDown { .. } | Error::UnknownGroup { .. } => {
+            RpcErrorKind::Unavailable
+        }
         _ => RpcErrorKind::Internal,
     }
 }

@@ -1,5 +1,5 @@
-//! Serves watchers from a bounded history of changes, which they read at their own pace. A watcher that falls too far
-//! behind gets a new snapshot.
+//! Serves watchers from a bounded history of changes, which they read at their own pace. A watcher
+//! that falls too far behind gets a new snapshot.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,7 +13,8 @@ use parking_lot::Mutex;
 use prost::Message;
 use tokio::sync::watch;
 
-/// The bytes of block descriptions in one snapshot message. This is far below the message size limit.
+/// The bytes of block descriptions in one snapshot message. This is far below the message size
+/// limit.
 const PIECE_BYTES: usize = 4 * 1024 * 1024;
 
 /// Limits on the history of catalog changes.
@@ -55,8 +56,19 @@ enum Next {
 
 impl Feed {
     pub(crate) fn new(limits: HistoryLimits) -> Self {
-        let inner = Inner { catalog: Catalog::default(), history: VecDeque::new(), bytes: 0 };
-        Feed { limits, inner: Mutex::new(inner), pulse: watch::Sender::new(Pulse { version: 0, open: true }) }
+        let inner = Inner {
+            catalog: Catalog::default(),
+            history: VecDeque::new(),
+            bytes: 0,
+        };
+        Feed {
+            limits,
+            inner: Mutex::new(inner),
+            pulse: watch::Sender::new(Pulse {
+                version: 0,
+                open: true,
+            }),
+        }
     }
 
     pub(crate) fn version(&self) -> u64 {
@@ -70,14 +82,19 @@ impl Feed {
     /// Publishes a change and the resulting catalog.
     pub(crate) fn push(&self, catalog: Catalog, change: v1::Change) {
         let version = catalog.version();
-        let event = Arc::new(v1::Event { version, kind: Some(Kind::Change(change)) });
+        let event = Arc::new(v1::Event {
+            version,
+            kind: Some(Kind::Change(change)),
+        });
         let size = event.encoded_len();
         let mut inner = self.inner.lock();
         inner.catalog = catalog;
         inner.bytes += size;
         inner.history.push_back((event, size));
         while inner.history.len() > self.limits.changes || inner.bytes > self.limits.bytes {
-            let Some((_, size)) = inner.history.pop_front() else { break };
+            let Some((_, size)) = inner.history.pop_front() else {
+                break;
+            };
             inner.bytes -= size;
         }
         drop(inner);
@@ -107,7 +124,10 @@ impl Feed {
             return Next::Nothing;
         }
         let first = version - inner.history.len() as u64 + 1;
-        match seen.checked_add(1).and_then(|wanted| wanted.checked_sub(first)) {
+        match seen
+            .checked_add(1)
+            .and_then(|wanted| wanted.checked_sub(first))
+        {
             // `history` ends at `version`, so that an index within it is a change after `seen`.
             Some(at) if seen < version => match inner.history.get(at as usize) {
                 Some((event, _)) => Next::Event(event.clone()),
@@ -118,11 +138,19 @@ impl Feed {
     }
 
     /// Streams the events after `from_version`. For version 0, the stream starts with a snapshot.
-    pub(crate) fn watch(self: &Arc<Self>, from_version: u64) -> BoxStream<'static, Result<v1::Event, RpcError>> {
+    pub(crate) fn watch(
+        self: &Arc<Self>,
+        from_version: u64,
+    ) -> BoxStream<'static, Result<v1::Event, RpcError>> {
         let mut pulse = self.pulse.subscribe();
         pulse.mark_changed();
         let pieces = (from_version == 0).then(|| Pieces::of(self.inner.lock().catalog.clone()));
-        let watcher = Watcher { feed: self.clone(), seen: from_version, pieces, pulse };
+        let watcher = Watcher {
+            feed: self.clone(),
+            seen: from_version,
+            pieces,
+            pulse,
+        };
         stream::unfold(Some(watcher), |watcher| async move {
             let mut watcher = watcher?;
             match watcher.next().await {
@@ -142,7 +170,10 @@ struct Pieces {
 
 impl Pieces {
     fn of(catalog: Catalog) -> Self {
-        Pieces { version: catalog.version(), pieces: Box::new(catalog.snapshot_pieces(PIECE_BYTES)) }
+        Pieces {
+            version: catalog.version(),
+            pieces: Box::new(catalog.snapshot_pieces(PIECE_BYTES)),
+        }
     }
 }
 
@@ -159,7 +190,10 @@ impl Watcher {
             if let Some(pieces) = &mut self.pieces {
                 match pieces.pieces.next() {
                     Some(piece) => {
-                        return Ok(v1::Event { version: pieces.version, kind: Some(Kind::Snapshot(piece)) });
+                        return Ok(v1::Event {
+                            version: pieces.version,
+                            kind: Some(Kind::Snapshot(piece)),
+                        });
                     }
                     None => {
                         self.seen = pieces.version;

@@ -17,8 +17,14 @@ impl State {
                 "holder is {holder}, which is no active node: register the node, and wait until it is active again"
             )));
         }
-        match self.leases.get(name).filter(|current| *current != holder && self.is_active(**current)) {
-            Some(current) => Err(conflict(format!("lease {name} is held by node {current}: come back later"))),
+        match self
+            .leases
+            .get(name)
+            .filter(|current| *current != holder && self.is_active(**current))
+        {
+            Some(current) => Err(conflict(format!(
+                "lease {name} is held by node {current}: come back later"
+            ))),
             None => {
                 self.leases.insert(name.clone(), *holder);
                 Ok(Done::default())
@@ -33,7 +39,8 @@ impl State {
         Ok(Done::default())
     }
 
-    /// Returns whether a node may hold leases. A node from a release without node states counts as active.
+    /// Returns whether a node may hold leases. A node from a release without node states counts as
+    /// active.
     fn is_active(&self, node: u64) -> bool {
         let state = self.catalog.node(node).map(|node| node.state());
         matches!(state, Some(NodeState::Active | NodeState::Unspecified))

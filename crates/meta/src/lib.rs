@@ -1,12 +1,13 @@
 //! The control plane: one replicated state that says which nodes, partitions and
 //! blocks there are, the commands that change it, and the stream of its changes.
 //!
-//! The path of a command, on every meta node: `Meta::execute -> replog::Group::append -> (fsync on a quorum) ->
-//! Machine::apply -> State::apply -> Feed`. The appending node responds, and the watchers get the change. The state is
-//! the [`bonghwa_cluster::Catalog`] that all roles copy, plus a little data that only meta needs.
+//! The path of a command, on every meta node: `Meta::execute -> replog::Group::append -> (fsync on
+//! a quorum) -> Machine::apply -> State::apply -> Feed`. The appending node responds, and the
+//! watchers get the change. The state is the [`bonghwa_cluster::Catalog`] that all roles copy, plus
+//! a little data that only meta needs.
 //!
-//! The leader also acts by itself: `control` tracks node heartbeats, and `placement` decides which partitions should
-//! exist.
+//! The leader also acts by itself: `control` tracks node heartbeats, and `placement` decides which
+//! partitions should exist.
 //!
 //! [`rebuild()`] recreates the catalog from blocks, which describe themselves.
 

@@ -27,8 +27,8 @@ struct Inner {
     state: State,
     /// The last position applied.
     position: u64,
-    /// The position of an entry that this build cannot read. From there on, the state differs from other nodes and must
-    /// not be stored or served.
+    /// The position of an entry that this build cannot read. From there on, the state differs from
+    /// other nodes and must not be stored or served.
     unreadable: Option<u64>,
 }
 
@@ -52,12 +52,19 @@ fn command(payload: &Payload) -> Option<Arc<v1::Command>> {
         return None;
     }
     // An unknown command kind decodes to `None`.
-    v1::Command::decode(bytes).ok().filter(|command| command.kind.is_some()).map(Arc::new)
+    v1::Command::decode(bytes)
+        .ok()
+        .filter(|command| command.kind.is_some())
+        .map(Arc::new)
 }
 
 impl Machine {
     pub(crate) fn new(limits: HistoryLimits) -> Arc<Self> {
-        let inner = Inner { state: State::default(), position: 0, unreadable: None };
+        let inner = Inner {
+            state: State::default(),
+            position: 0,
+            unreadable: None,
+        };
         Arc::new(Machine {
             inner: Mutex::new(inner),
             feed: Arc::new(Feed::new(limits)),
@@ -81,7 +88,8 @@ impl Machine {
 
 impl Inner {
     fn check(&self) -> Result<(), MetaError> {
-        self.unreadable.map_or(Ok(()), |position| Err(MetaError::UnknownCommand(position)))
+        self.unreadable
+            .map_or(Ok(()), |position| Err(MetaError::UnknownCommand(position)))
     }
 }
 
@@ -95,13 +103,18 @@ impl StateMachine for Machine {
             let first = *inner.unreadable.get_or_insert(position);
             let error = MetaError::UnknownCommand(first);
             tracing::error!(%error, position, "an entry is not applied");
-            let rejection = v1::command_result::Outcome::Rejection(reject::invalid(error.to_string()));
-            let result = v1::CommandResult { version: inner.state.catalog().version(), outcome: Some(rejection) };
+            let rejection =
+                v1::command_result::Outcome::Rejection(reject::invalid(error.to_string()));
+            let result = v1::CommandResult {
+                version: inner.state.catalog().version(),
+                outcome: Some(rejection),
+            };
             return result.encode_to_vec().into();
         };
         let applied = inner.state.apply(&command);
         if let Some(change) = applied.change {
-            // Publish the change under the lock, so that a restore cannot run between applying and publishing it.
+            // Publish the change under the lock, so that a restore cannot run between applying and
+            // publishing it.
             self.feed.push(inner.state.catalog().clone(), change);
         }
         applied.result.encode_to_vec().into()
@@ -113,7 +126,10 @@ impl StateMachine for Machine {
             inner.check()?;
             (inner.state.clone(), inner.position)
         };
-        Ok(Snapshot { position, data: state.encode() })
+        Ok(Snapshot {
+            position,
+            data: state.encode(),
+        })
     }
 
     fn restore(&self, position: u64, data: Bytes) -> Result<(), BoxError> {
@@ -121,7 +137,11 @@ impl StateMachine for Machine {
         let mut inner = self.inner.lock();
         self.feed.replace(state.catalog().clone());
         self.positions.send_replace(position);
-        *inner = Inner { state, position, unreadable: None };
+        *inner = Inner {
+            state,
+            position,
+            unreadable: None,
+        };
         Ok(())
     }
 }
@@ -132,13 +152,23 @@ mod tests {
     use super::*;
 
     fn machine() -> Arc<Machine> {
-        Machine::new(HistoryLimits { changes: 10, bytes: 1000 })
+        Machine::new(HistoryLimits {
+            changes: 10,
+            bytes: 1000,
+        })
     }
 
     fn register() -> v1::Command {
-        let node = v1::Node { name: "a".into(), address: "a:1".into(), ..Default::default() };
+        let node = v1::Node {
+            name: "a".into(),
+            address: "a:1".into(),
+            ..Default::default()
+        };
         v1::Command {
-            kind: Some(v1::command::Kind::RegisterNode(v1::RegisterNode { node: Some(node), previous_incarnation: 0 })),
+            kind: Some(v1::command::Kind::RegisterNode(v1::RegisterNode {
+                node: Some(node),
+                previous_incarnation: 0,
+            })),
         }
     }
 
@@ -155,7 +185,10 @@ mod tests {
         let restored = machine();
         restored.restore(5, here.snapshot().unwrap().data).unwrap();
         assert_eq!(restored.snapshot().unwrap(), here.snapshot().unwrap());
-        assert_eq!((restored.feed().version(), *restored.positions().borrow()), (1, 5));
+        assert_eq!(
+            (restored.feed().version(), *restored.positions().borrow()),
+            (1, 5)
+        );
     }
 
     /// During a rolling upgrade, an older node must not serve a state that has diverged.

@@ -23,16 +23,18 @@ pub const GROUP: &str = "meta";
 /// How a meta node is run.
 #[derive(Clone, Debug)]
 pub struct MetaOptions {
-    /// The HOST:PORT of every meta node, including this one. The list must be the same on all nodes.
+    /// The HOST:PORT of every meta node, including this one. The list must be the same on all
+    /// nodes.
     pub members: BTreeMap<NodeId, String>,
     /// Initialize the group if it does not exist yet.
     pub bootstrap: bool,
-    /// The number of changes kept for reconnecting watchers. A watcher that needs older ones gets a snapshot.
+    /// The number of changes kept for reconnecting watchers. A watcher that needs older ones gets a
+    /// snapshot.
     pub history_changes: usize,
     /// The maximum encoded size of the kept changes, in bytes.
     pub history_bytes: usize,
-    /// The number of commands between snapshots, which also trim the log. A snapshot stores the whole state, so a low
-    /// value causes write amplification. A high value slows the start.
+    /// The number of commands between snapshots, which also trim the log. A snapshot stores the
+    /// whole state, so a low value causes write amplification. A high value slows the start.
     pub trim_every: u64,
     /// Options of the leader's control loop.
     pub control: ControlOptions,
@@ -62,10 +64,13 @@ pub struct Meta {
 }
 
 impl Meta {
-    /// Opens the group on this host. Returns once the locally stored state is restored. The remaining entries are
-    /// applied once there is a leader.
+    /// Opens the group on this host. Returns once the locally stored state is restored. The
+    /// remaining entries are applied once there is a leader.
     pub async fn open(host: &Host, options: MetaOptions) -> Result<Arc<Self>, MetaError> {
-        let limits = HistoryLimits { changes: options.history_changes, bytes: options.history_bytes };
+        let limits = HistoryLimits {
+            changes: options.history_changes,
+            bytes: options.history_bytes,
+        };
         let machine = Machine::new(limits);
         let members = options.members;
         let group = GroupOptions {
@@ -78,10 +83,25 @@ impl Meta {
         let group = host.open_group(group, machine.clone()).await?;
         let liveness = Arc::new(Liveness::default());
         let tasks = vec![
-            seam::spawn(trim(group.clone(), machine.clone(), options.trim_every.max(1))),
-            seam::spawn(control(group.clone(), machine.clone(), liveness.clone(), options.control)),
+            seam::spawn(trim(
+                group.clone(),
+                machine.clone(),
+                options.trim_every.max(1),
+            )),
+            seam::spawn(control(
+                group.clone(),
+                machine.clone(),
+                liveness.clone(),
+                options.control,
+            )),
         ];
-        Ok(Arc::new(Meta { group, machine, liveness, members, tasks: Mutex::new(tasks) }))
+        Ok(Arc::new(Meta {
+            group,
+            machine,
+            liveness,
+            members,
+            tasks: Mutex::new(tasks),
+        }))
     }
 
     /// Waits until this node has applied all that was committed before it started,
@@ -110,15 +130,23 @@ impl Meta {
         self.members.get(&self.group.leader()?).cloned()
     }
 
-    /// Names a node that keeps the cluster from using a feature level. A command of that level must not enter the log,
-    /// because an older meta node applies nothing after a command that it does not know.
+    /// Names a node that keeps the cluster from using a feature level. A command of that level must
+    /// not enter the log, because an older meta node applies nothing after a command that it does
+    /// not know.
     fn node_below(&self, level: u32) -> Option<String> {
         let catalog = self.catalog();
         if level <= catalog.feature_level() {
             return None;
         }
-        let older = catalog.nodes().find(|node| node.feature_level() < level).map(|node| &node.name);
-        let unknown = self.members.iter().find(|(id, _)| catalog.node(**id).is_none()).map(|(_, address)| address);
+        let older = catalog
+            .nodes()
+            .find(|node| node.feature_level() < level)
+            .map(|node| &node.name);
+        let unknown = self
+            .members
+            .iter()
+            .find(|(id, _)| catalog.node(**id).is_none())
+            .map(|(_, address)| address);
         older.or(unknown).cloned()
     }
 
@@ -156,40 +184,66 @@ impl MetaClient for Meta {
             let message = format!(
                 "node {node} runs an older release, which cannot read alerts, rules and LogQL deletes: upgrade it"
             );
-            let outcome = Some(v1::command_result::Outcome::Rejection(crate::reject::invalid(message)));
-            return Ok(v1::CommandResult { version: self.machine.feed().version(), outcome });
+            let outcome = Some(v1::command_result::Outcome::Rejection(
+                crate::reject::invalid(message),
+            ));
+            return Ok(v1::CommandResult {
+                version: self.machine.feed().version(),
+                outcome,
+            });
         }
-        let appended = self.group.append(entry(command)).await.map_err(MetaError::from)?;
-        v1::CommandResult::decode(appended.response)
-            .map_err(|error| RpcError::internal(format!("meta's own answer cannot be read: {error}")))
+        let appended = self
+            .group
+            .append(entry(command))
+            .await
+            .map_err(MetaError::from)?;
+        v1::CommandResult::decode(appended.response).map_err(|error| {
+            RpcError::internal(format!("meta's own answer cannot be read: {error}"))
+        })
     }
 
-    async fn heartbeat(&self, node: u64, incarnation: u64) -> Result<v1::HeartbeatResponse, RpcError> {
+    async fn heartbeat(
+        &self,
+        node: u64,
+        incarnation: u64,
+    ) -> Result<v1::HeartbeatResponse, RpcError> {
         if !self.group.is_leader() {
             return Err(RpcError::new(
-                RpcErrorKind::NotLeader { leader: self.leader_address() },
+                RpcErrorKind::NotLeader {
+                    leader: self.leader_address(),
+                },
                 "this meta node does not lead",
             ));
         }
         let catalog = self.machine.feed().catalog();
-        let known = catalog.node(node).is_some_and(|n| n.incarnation == incarnation);
+        let known = catalog
+            .node(node)
+            .is_some_and(|n| n.incarnation == incarnation);
         if known {
             self.liveness.hear(node);
         }
         // A stale leader would confirm outdated catalog copies as current.
         self.group.confirm_leader().await.map_err(MetaError::from)?;
-        Ok(v1::HeartbeatResponse { known, version: self.machine.feed().version() })
+        Ok(v1::HeartbeatResponse {
+            known,
+            version: self.machine.feed().version(),
+        })
     }
 
-    async fn watch(&self, from_version: u64) -> Result<BoxStream<'static, Result<v1::Event, RpcError>>, RpcError> {
+    async fn watch(
+        &self,
+        from_version: u64,
+    ) -> Result<BoxStream<'static, Result<v1::Event, RpcError>>, RpcError> {
         self.machine.check()?;
         let version = self.machine.feed().version();
         if from_version > version && !self.group.is_leader() {
-            // This node is behind the caller and must not send it an older catalog. Only the leader knows whether the
-            // caller's version exists.
+            // This node is behind the caller and must not send it an older catalog. Only the leader
+            // knows whether the caller's version exists.
             return Err(RpcError::new(
                 RpcErrorKind::Unavailable,
-                format!("this meta node is at version {version}, behind {from_version}: watch another, or come back"),
+                format!(
+                    "this meta node is at version {version}, behind {from_version}: watch another, or come back"
+                ),
             ));
         }
         Ok(self.machine.feed().watch(from_version))
@@ -201,7 +255,10 @@ async fn trim(group: Arc<Group>, machine: Arc<Machine>, every: u64) {
     let mut positions = machine.positions();
     let mut trimmed = group.watermark();
     loop {
-        let position = match positions.wait_for(|position| position.saturating_sub(trimmed) >= every).await {
+        let position = match positions
+            .wait_for(|position| position.saturating_sub(trimmed) >= every)
+            .await
+        {
             Ok(position) => *position,
             Err(_) => return,
         };

@@ -27,7 +27,10 @@ impl FromStr for PartitionName {
         let parse = || {
             let (signal, number) = text.split_once('-')?;
             let signal = Signal::ALL.into_iter().find(|s| s.as_str() == signal)?;
-            let name = PartitionName { signal, number: number.parse().ok()? };
+            let name = PartitionName {
+                signal,
+                number: number.parse().ok()?,
+            };
             // Accept only the canonical spelling.
             (name.number > 0 && name.to_string() == text).then_some(name)
         };
@@ -55,8 +58,21 @@ mod tests {
             assert_eq!(text.parse(), Ok(name));
             assert_eq!(name.to_string(), text);
         }
-        for text in ["", "logs", "logs-", "logs-1", "logs-0000", "logs-+001", "log-0001", "logs-00001", "Logs-0001"] {
-            assert_eq!(text.parse::<PartitionName>(), Err(NotAPartitionName(text.into())));
+        for text in [
+            "",
+            "logs",
+            "logs-",
+            "logs-1",
+            "logs-0000",
+            "logs-+001",
+            "log-0001",
+            "logs-00001",
+            "Logs-0001",
+        ] {
+            assert_eq!(
+                text.parse::<PartitionName>(),
+                Err(NotAPartitionName(text.into()))
+            );
         }
     }
 }

@@ -9,12 +9,20 @@ use crate::state::State;
 
 impl State {
     pub(crate) fn register_node(&mut self, command: &v1::RegisterNode) -> Verdict {
-        let mut node = command.node.clone().ok_or_else(|| invalid("node is missing: say which node to register"))?;
+        let mut node = command
+            .node
+            .clone()
+            .ok_or_else(|| invalid("node is missing: say which node to register"))?;
         if node.name.is_empty() {
-            return Err(invalid("node.name is empty: give the node a name with --node-name"));
+            return Err(invalid(
+                "node.name is empty: give the node a name with --node-name",
+            ));
         }
         let v1::Node { name, address, .. } = &node;
-        if !address.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok()) {
+        if !address
+            .rsplit_once(':')
+            .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
+        {
             return Err(invalid(format!(
                 "node.address is {address:?} for node {name}: it must be HOST:PORT, set it with --advertise"
             )));
@@ -31,7 +39,11 @@ impl State {
             None if node.id == 0 => node.id = node_id(name),
             None => {}
         }
-        if let Some(other) = self.catalog.node(node.id).filter(|other| other.name != node.name) {
+        if let Some(other) = self
+            .catalog
+            .node(node.id)
+            .filter(|other| other.name != node.name)
+        {
             return Err(conflict(format!(
                 "node.id is {}, which node {} has: use another --node-name for node {}",
                 node.id, other.name, node.name
@@ -40,11 +52,18 @@ impl State {
         if let Some(known) = &known {
             check_incarnation(known, &node, command.previous_incarnation)?;
         }
-        // A restart reactivates a node, unless an operator drained it or it is draining and still has replicas.
-        let draining = known.as_ref().is_some_and(|k| k.state() == NodeState::Draining);
+        // A restart reactivates a node, unless an operator drained it or it is draining and still
+        // has replicas.
+        let draining = known
+            .as_ref()
+            .is_some_and(|k| k.state() == NodeState::Draining);
         node.drain = known.as_ref().is_some_and(|k| k.drain);
         let drains = node.drain || draining && self.keeps_replicas(node.id);
-        node.set_state(if drains { NodeState::Draining } else { NodeState::Active });
+        node.set_state(if drains {
+            NodeState::Draining
+        } else {
+            NodeState::Active
+        });
         let changed = known.is_none_or(|known| *known != node);
         Ok(Done::node(node, changed))
     }
@@ -52,9 +71,14 @@ impl State {
     pub(crate) fn set_node_state(&mut self, command: &v1::SetNodeState) -> Verdict {
         let state = command.state();
         if state == NodeState::Unspecified {
-            return Err(invalid("state is missing: name the one that the node is to have"));
+            return Err(invalid(
+                "state is missing: name the one that the node is to have",
+            ));
         }
-        let found = self.catalog.node(command.node).ok_or_else(|| no_node(command.node))?;
+        let found = self
+            .catalog
+            .node(command.node)
+            .ok_or_else(|| no_node(command.node))?;
         let mut node = (**found).clone();
         if node.state == command.state {
             return Ok(Done::node(node, false));
@@ -73,7 +97,10 @@ impl State {
     }
 
     pub(crate) fn set_node_drain(&mut self, command: &v1::SetNodeDrain) -> Verdict {
-        let found = self.catalog.node(command.node).ok_or_else(|| no_node(command.node))?;
+        let found = self
+            .catalog
+            .node(command.node)
+            .ok_or_else(|| no_node(command.node))?;
         let mut node = (**found).clone();
         node.drain = command.drain;
         match (command.drain, node.state()) {
@@ -87,25 +114,43 @@ impl State {
     }
 
     pub(crate) fn remove_node(&mut self, command: &v1::RemoveNode) -> Verdict {
-        let Some(found) = self.catalog.node(command.node).cloned() else { return Ok(Done::default()) };
+        let Some(found) = self.catalog.node(command.node).cloned() else {
+            return Ok(Done::default());
+        };
         if self.keeps_replicas(found.id) {
             return Err(conflict(format!(
                 "node {} keeps replicas of partitions: drain it first with `bonghwa ring drain {}`",
                 found.name, found.name
             )));
         }
-        let change = v1::Change { removed_nodes: vec![found.id], ..Default::default() };
-        Ok(Done { change: Some(change), outcome: None })
+        let change = v1::Change {
+            removed_nodes: vec![found.id],
+            ..Default::default()
+        };
+        Ok(Done {
+            change: Some(change),
+            outcome: None,
+        })
     }
 
     fn keeps_replicas(&self, node: u64) -> bool {
-        self.catalog.all_partitions().any(|p| p.replicas.contains(&node))
+        self.catalog
+            .all_partitions()
+            .any(|p| p.replicas.contains(&node))
     }
 }
 
-/// Rejects a copied or restored disk, which has an outdated incarnation. Its log lacks the writes acknowledged since.
-fn check_incarnation(known: &v1::Node, node: &v1::Node, previous: u64) -> Result<(), v1::Rejection> {
-    if known.incarnation == 0 || known.incarnation == previous || known.incarnation == node.incarnation {
+/// Rejects a copied or restored disk, which has an outdated incarnation. Its log lacks the writes
+/// acknowledged since.
+fn check_incarnation(
+    known: &v1::Node,
+    node: &v1::Node,
+    previous: u64,
+) -> Result<(), v1::Rejection> {
+    if known.incarnation == 0
+        || known.incarnation == previous
+        || known.incarnation == node.incarnation
+    {
         return Ok(());
     }
     let name = &node.name;

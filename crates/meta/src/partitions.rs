@@ -16,15 +16,22 @@ impl State {
         }
         for (at, id) in replicas.iter().enumerate() {
             if replicas[..at].contains(id) {
-                return Err(invalid(format!("replicas has {id} twice: a node keeps one replica, name distinct nodes")));
+                return Err(invalid(format!(
+                    "replicas has {id} twice: a node keeps one replica, name distinct nodes"
+                )));
             }
             if self.catalog.node(*id).is_none() {
-                return Err(invalid(format!("replicas has {id}, which is no node: register the node first")));
+                return Err(invalid(format!(
+                    "replicas has {id}, which is no node: register the node first"
+                )));
             }
         }
         let number = self.last_number_mut(signal);
         *number += 1;
-        let name = PartitionName { signal, number: *number };
+        let name = PartitionName {
+            signal,
+            number: *number,
+        };
         let partition = v1::Partition {
             name: name.to_string(),
             signal: v1::Signal::from(signal).into(),
@@ -36,7 +43,10 @@ impl State {
     }
 
     pub(crate) fn activate_partition(&mut self, command: &v1::ActivatePartition) -> Verdict {
-        let found = self.catalog.partition(&command.partition).ok_or_else(|| no_partition(&command.partition))?;
+        let found = self
+            .catalog
+            .partition(&command.partition)
+            .ok_or_else(|| no_partition(&command.partition))?;
         let mut partition = (**found).clone();
         match partition.state() {
             PartitionState::Creating => {
@@ -52,7 +62,10 @@ impl State {
     }
 
     pub(crate) fn seal_partition(&mut self, command: &v1::SealPartition) -> Verdict {
-        let found = self.catalog.partition(&command.partition).ok_or_else(|| no_partition(&command.partition))?;
+        let found = self
+            .catalog
+            .partition(&command.partition)
+            .ok_or_else(|| no_partition(&command.partition))?;
         let mut partition = (**found).clone();
         if partition.state() == PartitionState::Sealed {
             return Ok(Done::partition(partition, None));
@@ -72,7 +85,9 @@ impl State {
         };
         let partition = (**found).clone();
         if partition.state() != PartitionState::Sealed {
-            return Err(conflict(format!("partition {name} is on the ring: seal it, flush it, then remove it")));
+            return Err(conflict(format!(
+                "partition {name} is on the ring: seal it, flush it, then remove it"
+            )));
         }
         let (last, watermark) = (command.last_position, partition.watermark);
         if last != watermark {
@@ -81,11 +96,17 @@ impl State {
             )));
         }
         self.last_flush.remove(name);
-        let change = v1::Change { removed_partitions: vec![name.clone()], ..Default::default() };
+        let change = v1::Change {
+            removed_partitions: vec![name.clone()],
+            ..Default::default()
+        };
         Ok(Done::partition(partition, Some(change)))
     }
 }
 
 fn changed(partition: v1::Partition) -> v1::Change {
-    v1::Change { partitions: vec![partition], ..Default::default() }
+    v1::Change {
+        partitions: vec![partition],
+        ..Default::default()
+    }
 }

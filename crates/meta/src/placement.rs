@@ -1,9 +1,9 @@
 //! Partition placement: a pure function that plans catalog changes from the states of the nodes.
 //!
-//! Every healthy ingester is the home of the configured number of active partitions per signal. A partition's other
-//! replicas are on other ingesters, in other zones if there are enough. A partition never moves. If a replica's node
-//! leaves or is lost, the partition is replaced by a new one and then sealed. It stays on the ring until its
-//! replacement has joined.
+//! Every healthy ingester is the home of the configured number of active partitions per signal. A
+//! partition's other replicas are on other ingesters, in other zones if there are enough. A
+//! partition never moves. If a replica's node leaves or is lost, the partition is replaced by a new
+//! one and then sealed. It stays on the ring until its replacement has joined.
 
 use std::collections::BTreeMap;
 
@@ -44,13 +44,29 @@ struct Place<'a> {
 
 impl<'a> Place<'a> {
     fn new(catalog: &'a Catalog, options: PlacementOptions) -> Self {
-        let ingesters = catalog.nodes().map(|n| &**n).filter(|n| n.has_role("ingester"));
-        let healthy = ingesters.filter(|n| n.effective_state() == NodeState::Active).collect();
+        let ingesters = catalog
+            .nodes()
+            .map(|n| &**n)
+            .filter(|n| n.has_role("ingester"));
+        let healthy = ingesters
+            .filter(|n| n.effective_state() == NodeState::Active)
+            .collect();
         let mut load = BTreeMap::new();
-        for partition in catalog.all_partitions().filter(|p| p.state() != PartitionState::Sealed) {
-            partition.replicas.iter().for_each(|id| *load.entry(*id).or_default() += 1);
+        for partition in catalog
+            .all_partitions()
+            .filter(|p| p.state() != PartitionState::Sealed)
+        {
+            partition
+                .replicas
+                .iter()
+                .for_each(|id| *load.entry(*id).or_default() += 1);
         }
-        Place { catalog, options, healthy, load: load.into() }
+        Place {
+            catalog,
+            options,
+            healthy,
+            load: load.into(),
+        }
     }
 
     /// Returns whether no replica of the partition is on a departing node.
@@ -68,36 +84,49 @@ impl<'a> Place<'a> {
         }
         for home in &self.healthy {
             let is_here = |p: &&std::sync::Arc<v1::Partition>| {
-                p.replicas.first() == Some(&home.id) && p.state() != PartitionState::Sealed && self.stays(p)
+                p.replicas.first() == Some(&home.id)
+                    && p.state() != PartitionState::Sealed
+                    && self.stays(p)
             };
             let have = self.catalog.partitions(signal).filter(is_here).count();
             for _ in have..self.options.partitions_per_signal {
                 let replicas = self.replicas(home);
-                let create = v1::CreatePartition { signal: v1::Signal::from(signal).into(), replicas };
+                let create = v1::CreatePartition {
+                    signal: v1::Signal::from(signal).into(),
+                    replicas,
+                };
                 commands.push(Kind::CreatePartition(create));
             }
         }
     }
 
-    /// Chooses the replicas, starting with the home node. Prefers unused zones, then the node with the fewest replicas.
+    /// Chooses the replicas, starting with the home node. Prefers unused zones, then the node with
+    /// the fewest replicas.
     fn replicas(&self, home: &v1::Node) -> Vec<u64> {
         let mut load = self.load.borrow_mut();
         let mut chosen: Vec<&v1::Node> = vec![home];
         while chosen.len() < self.options.replication_factor {
-            let free = self.healthy.iter().filter(|n| chosen.iter().all(|c| c.id != n.id));
+            let free = self
+                .healthy
+                .iter()
+                .filter(|n| chosen.iter().all(|c| c.id != n.id));
             let cost = |n: &&&v1::Node| {
                 let same_zone = chosen.iter().filter(|c| c.zone == n.zone).count();
                 (same_zone, load.get(&n.id).copied().unwrap_or(0), n.id)
             };
-            let Some(next) = free.min_by_key(cost) else { break };
+            let Some(next) = free.min_by_key(cost) else {
+                break;
+            };
             chosen.push(next);
         }
-        chosen.iter().for_each(|n| *load.entry(n.id).or_default() += 1);
+        chosen
+            .iter()
+            .for_each(|n| *load.entry(n.id).or_default() += 1);
         chosen.iter().map(|n| n.id).collect()
     }
 
-    /// Seals partitions with a replica on a departing node, once a replacement accepts writes. The replacement must
-    /// have the same home node, unless that node is departing.
+    /// Seals partitions with a replica on a departing node, once a replacement accepts writes. The
+    /// replacement must have the same home node, unless that node is departing.
     fn seal(&self, signal: Signal, commands: &mut Vec<Kind>) {
         let active = |p: &v1::Partition| p.state() == PartitionState::Active && self.stays(p);
         for partition in self.catalog.partitions(signal) {
@@ -106,19 +135,31 @@ impl<'a> Place<'a> {
             }
             let home = partition.replicas.first();
             let home_stays = self.healthy.iter().any(|n| Some(&n.id) == home);
-            let replaced =
-                self.catalog.partitions(signal).any(|p| active(p) && (!home_stays || p.replicas.first() == home));
+            let replaced = self
+                .catalog
+                .partitions(signal)
+                .any(|p| active(p) && (!home_stays || p.replicas.first() == home));
             // A partition that was never on the ring needs no replacement.
             if replaced || partition.state() == PartitionState::Creating {
-                commands.push(Kind::SealPartition(v1::SealPartition { partition: partition.name.clone() }));
+                commands.push(Kind::SealPartition(v1::SealPartition {
+                    partition: partition.name.clone(),
+                }));
             }
         }
     }
 
     /// Removes lost nodes that have no replicas.
     fn forget(&self, commands: &mut Vec<Kind>) {
-        let lost = self.catalog.nodes().filter(|n| n.effective_state() == NodeState::Lost);
-        for node in lost.filter(|n| !self.catalog.all_partitions().any(|p| p.replicas.contains(&n.id))) {
+        let lost = self
+            .catalog
+            .nodes()
+            .filter(|n| n.effective_state() == NodeState::Lost);
+        for node in lost.filter(|n| {
+            !self
+                .catalog
+                .all_partitions()
+                .any(|p| p.replicas.contains(&n.id))
+        }) {
             commands.push(Kind::RemoveNode(v1::RemoveNode { node: node.id }));
         }
     }

@@ -19,9 +19,13 @@ impl State {
         let mut numbers = self.last_number;
         let mut names = BTreeSet::new();
         for partition in &command.partitions {
-            let name: PartitionName = partition.name.parse().map_err(|e: crate::names::NotAPartitionName| {
-                invalid(format!("partitions has a name that is wrong: {e}"))
-            })?;
+            let name: PartitionName =
+                partition
+                    .name
+                    .parse()
+                    .map_err(|e: crate::names::NotAPartitionName| {
+                        invalid(format!("partitions has a name that is wrong: {e}"))
+                    })?;
             if partition.model_signal() != Ok(name.signal) {
                 return Err(invalid(format!(
                     "partition {name} has the signal {:?}: its name asks for {}",
@@ -29,15 +33,17 @@ impl State {
                     name.signal
                 )));
             }
-            // Positions of the existing log would be confused with those of the lost log, and its records would count
-            // as flushed.
+            // Positions of the existing log would be confused with those of the lost log, and its
+            // records would count as flushed.
             if self.catalog.partition(&partition.name).is_some() {
                 return Err(conflict(format!(
                     "partition {name} exists already: restore into a new meta, before any ingester joins"
                 )));
             }
             if !names.insert(partition.name.as_str()) {
-                return Err(invalid(format!("partitions has {name} twice: list each once")));
+                return Err(invalid(format!(
+                    "partitions has {name} twice: list each once"
+                )));
             }
             let last = &mut numbers[name.signal as usize];
             *last = name.number.max(*last);
@@ -45,15 +51,29 @@ impl State {
         let mut paths = BTreeSet::new();
         for block in &command.blocks {
             if block.path.is_empty() || !paths.insert(block.path.as_str()) {
-                return Err(invalid(format!("blocks has the path {:?} twice or empty: list each once", block.path)));
+                return Err(invalid(format!(
+                    "blocks has the path {:?} twice or empty: list each once",
+                    block.path
+                )));
             }
         }
         self.last_number = numbers;
         // A new delete must not reuse an id that blocks record as applied.
-        let carried_out = command.blocks.iter().map(|block| block.deletes_through).max();
+        let carried_out = command
+            .blocks
+            .iter()
+            .map(|block| block.deletes_through)
+            .max();
         self.last_delete = self.last_delete.max(carried_out.unwrap_or(0));
         let v1::RestoreCatalog { partitions, blocks } = command.clone();
-        let change = v1::Change { partitions, blocks, ..Default::default() };
-        Ok(Done { change: Some(change), outcome: None })
+        let change = v1::Change {
+            partitions,
+            blocks,
+            ..Default::default()
+        };
+        Ok(Done {
+            change: Some(change),
+            outcome: None,
+        })
     }
 }

@@ -1,5 +1,6 @@
-//! The replicated state and its command dispatch. Every meta node applies the same commands in the same order and must
-//! reach the same state. So this code must not depend on clocks, random numbers or hash map order.
+//! The replicated state and its command dispatch. Every meta node applies the same commands in the
+//! same order and must reach the same state. So this code must not depend on clocks, random numbers
+//! or hash map order.
 
 use std::collections::BTreeMap;
 
@@ -49,8 +50,8 @@ impl State {
         &self.catalog
     }
 
-    /// Applies one command. A rejected command changes nothing. An accepted one creates the next version if it changes
-    /// anything.
+    /// Applies one command. A rejected command changes nothing. An accepted one creates the next
+    /// version if it changes anything.
     pub fn apply(&mut self, command: &v1::Command) -> Applied {
         let verdict = match &command.kind {
             Some(Kind::RegisterNode(c)) => self.register_node(c),
@@ -80,7 +81,10 @@ impl State {
     fn conclude(&mut self, verdict: Verdict) -> Applied {
         let Done { change, outcome } = match verdict {
             Ok(done) => done,
-            Err(rejection) => Done { change: None, outcome: Some(Outcome::Rejection(rejection)) },
+            Err(rejection) => Done {
+                change: None,
+                outcome: Some(Outcome::Rejection(rejection)),
+            },
         };
         if let Some(change) = &change {
             let next = self.catalog.version().saturating_add(1);
@@ -90,7 +94,13 @@ impl State {
                 Err(error) => tracing::error!(%error, "the catalog takes no more changes"),
             }
         }
-        Applied { result: v1::CommandResult { version: self.catalog.version(), outcome }, change }
+        Applied {
+            result: v1::CommandResult {
+                version: self.catalog.version(),
+                outcome,
+            },
+            change,
+        }
     }
 
     pub(crate) fn last_number_mut(&mut self, signal: Signal) -> &mut u64 {
@@ -99,6 +109,7 @@ impl State {
 
     /// Returns whether a partition with this name existed and was removed.
     pub(crate) fn is_removed(&self, name: PartitionName) -> bool {
-        name.number <= self.last_number[name.signal as usize] && self.catalog.partition(&name.to_string()).is_none()
+        name.number <= self.last_number[name.signal as usize]
+            && self.catalog.partition(&name.to_string()).is_none()
     }
 }

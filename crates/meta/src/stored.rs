@@ -1,5 +1,5 @@
-//! Encodes meta's state as a version byte followed by length-delimited messages. The first message is the header. The
-//! others hold a snapshot of the catalog.
+//! Encodes meta's state as a version byte followed by length-delimited messages. The first message
+//! is the header. The others hold a snapshot of the catalog.
 
 use bonghwa_cluster::Follower;
 use bonghwa_protocol::{level, v1};
@@ -11,7 +11,8 @@ use crate::state::{LastFlush, State};
 
 /// The newest version of the format that this build reads.
 pub(crate) const VERSION: u8 = 3;
-/// The version that is written until the cluster uses records, so that the first release can read it.
+/// The version that is written until the cluster uses records, so that the first release can read
+/// it.
 const VERSION_WITHOUT_RECORDS: u8 = 2;
 /// The catalog is encoded in parts of this size, to keep temporary copies small.
 const PIECE_BYTES: usize = 1024 * 1024;
@@ -69,12 +70,19 @@ impl State {
             leases: self
                 .leases
                 .iter()
-                .map(|(name, holder)| StoredLease { name: name.clone(), holder: *holder })
+                .map(|(name, holder)| StoredLease {
+                    name: name.clone(),
+                    holder: *holder,
+                })
                 .collect(),
             last_delete: self.last_delete,
         };
         let mut out = BytesMut::new();
-        out.put_u8(if self.catalog.feature_level() < level::RECORDS { VERSION_WITHOUT_RECORDS } else { VERSION });
+        out.put_u8(if self.catalog.feature_level() < level::RECORDS {
+            VERSION_WITHOUT_RECORDS
+        } else {
+            VERSION
+        });
         put(&mut out, &header);
         for piece in self.catalog.snapshot_pieces(PIECE_BYTES) {
             put(&mut out, &piece);
@@ -97,8 +105,14 @@ impl State {
         let mut complete = false;
         while bytes.has_remaining() {
             let piece = v1::Snapshot::decode_length_delimited(&mut bytes).map_err(damaged)?;
-            let event = v1::Event { version: piece.version, kind: Some(v1::event::Kind::Snapshot(piece)) };
-            complete = follower.take(&event).map_err(|e| MetaError::Damaged(e.to_string()))?.is_some();
+            let event = v1::Event {
+                version: piece.version,
+                kind: Some(v1::event::Kind::Snapshot(piece)),
+            };
+            complete = follower
+                .take(&event)
+                .map_err(|e| MetaError::Damaged(e.to_string()))?
+                .is_some();
         }
         if !complete {
             return Err(MetaError::Damaged("its end is missing".into()));
@@ -110,13 +124,26 @@ impl State {
         let last_flush = header
             .last_flush
             .into_iter()
-            .map(|f| (f.partition, LastFlush { from: f.from, to: f.to, paths: f.paths }))
+            .map(|f| {
+                (
+                    f.partition,
+                    LastFlush {
+                        from: f.from,
+                        to: f.to,
+                        paths: f.paths,
+                    },
+                )
+            })
             .collect();
         Ok(State {
             catalog: (**follower.current()).clone(),
             last_number,
             last_flush,
-            leases: header.leases.into_iter().map(|lease| (lease.name, lease.holder)).collect(),
+            leases: header
+                .leases
+                .into_iter()
+                .map(|lease| (lease.name, lease.holder))
+                .collect(),
             last_delete: header.last_delete,
         })
     }

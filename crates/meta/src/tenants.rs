@@ -6,7 +6,8 @@ use bonghwa_protocol::v1;
 use crate::reject::{Done, Verdict, invalid};
 use crate::state::State;
 
-/// The maximum number of tenants with limits. Every node keeps them all, and they must fit one snapshot message.
+/// The maximum number of tenants with limits. Every node keeps them all, and they must fit one
+/// snapshot message.
 const MOST: usize = 100_000;
 
 impl State {
@@ -15,7 +16,8 @@ impl State {
             return Err(invalid("limits are missing: name a tenant and its rates"));
         };
         let tenant = &limits.tenant;
-        let id = TenantId::new(tenant).map_err(|e| invalid(format!("limits.tenant is {tenant:?}: {e}")))?;
+        let id = TenantId::new(tenant)
+            .map_err(|e| invalid(format!("limits.tenant is {tenant:?}: {e}")))?;
         if let Some(rates) = &limits.rates {
             check(tenant, rates)?;
         }
@@ -29,8 +31,14 @@ impl State {
                  set `limits.named` in the configuration"
             )));
         }
-        let change = v1::Change { tenant_limits: vec![limits.clone()], ..Default::default() };
-        Ok(Done { change: Some(change), outcome: None })
+        let change = v1::Change {
+            tenant_limits: vec![limits.clone()],
+            ..Default::default()
+        };
+        Ok(Done {
+            change: Some(change),
+            outcome: None,
+        })
     }
 }
 

@@ -55,7 +55,8 @@ impl FromIterator<String> for Keys {
     }
 }
 
-/// The attributes of a batch's rows. Row `i` has the entries `ends[i - 1]..ends[i]`. Keys are unique within a row.
+/// The attributes of a batch's rows. Row `i` has the entries `ends[i - 1]..ends[i]`. Keys are
+/// unique within a row.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Attributes {
     /// For each row, the end offset of its attribute entries.
@@ -64,7 +65,8 @@ pub struct Attributes {
     pub keys: Vec<u32>,
     /// The [`Kind`] of each entry's value.
     pub kinds: Vec<u8>,
-    /// Each entry's value: the bits of an integer, float or boolean, or otherwise a [`Ref`] into the arena.
+    /// Each entry's value: the bits of an integer, float or boolean, or otherwise a [`Ref`] into
+    /// the arena.
     pub values: Vec<u64>,
 }
 
@@ -168,19 +170,35 @@ impl Attributes {
     /// Returns the entries of a row, as a range into `keys`, `kinds` and `values`.
     #[inline]
     pub fn range(&self, row: usize) -> std::ops::Range<usize> {
-        let start = if row == 0 { 0 } else { self.ends[row - 1] as usize };
+        let start = if row == 0 {
+            0
+        } else {
+            self.ends[row - 1] as usize
+        };
         start..self.ends[row] as usize
     }
 
     /// Returns the key number and value of each attribute of a row.
     #[inline]
-    pub fn row<'a>(&'a self, row: usize, arena: &'a Arena) -> impl Iterator<Item = (u32, ValueRef<'a>)> + 'a {
-        self.range(row).map(move |i| (self.keys[i], ValueRef::new(self.kinds[i], self.values[i], arena)))
+    pub fn row<'a>(
+        &'a self,
+        row: usize,
+        arena: &'a Arena,
+    ) -> impl Iterator<Item = (u32, ValueRef<'a>)> + 'a {
+        self.range(row).map(move |i| {
+            (
+                self.keys[i],
+                ValueRef::new(self.kinds[i], self.values[i], arena),
+            )
+        })
     }
 
     /// Returns the allocated memory in bytes.
     pub fn heap_bytes(&self) -> usize {
-        self.ends.capacity() * 4 + self.keys.capacity() * 4 + self.kinds.capacity() + self.values.capacity() * 8
+        self.ends.capacity() * 4
+            + self.keys.capacity() * 4
+            + self.kinds.capacity()
+            + self.values.capacity() * 8
     }
 
     /// Copies a row of `source` here, strings and keys included.
@@ -199,7 +217,9 @@ impl Attributes {
             }
             let kind = source.kinds[i];
             let bits = match Kind::from_u8(kind) {
-                Some(Kind::Str | Kind::Bytes | Kind::Json) => to.1.push(from.1.bytes(Ref(source.values[i]))).0,
+                Some(Kind::Str | Kind::Bytes | Kind::Json) => {
+                    to.1.push(from.1.bytes(Ref(source.values[i]))).0
+                }
                 _ => source.values[i],
             };
             self.keys.push(key_map[old]);

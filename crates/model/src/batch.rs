@@ -68,13 +68,19 @@ impl Common {
         let start = self.groups.last().map_or(0, |g| g.end);
         match self.groups.last_mut() {
             Some(last) if last.resource == resource && last.scope == scope => last.end = rows,
-            _ if start < rows => self.groups.push(Group { resource, scope, end: rows }),
+            _ if start < rows => self.groups.push(Group {
+                resource,
+                scope,
+                end: rows,
+            }),
             _ => {}
         }
     }
 
     /// Returns each group with its range of rows.
-    pub fn group_ranges(&self) -> impl Iterator<Item = (Group, std::ops::Range<usize>)> + Clone + '_ {
+    pub fn group_ranges(
+        &self,
+    ) -> impl Iterator<Item = (Group, std::ops::Range<usize>)> + Clone + '_ {
         let mut start = 0;
         self.groups.iter().map(move |group| {
             let range = start..group.end as usize;
@@ -85,8 +91,16 @@ impl Common {
 
     /// Returns the approximate memory use in bytes.
     pub fn heap_bytes(&self) -> usize {
-        let resources: usize = self.resources.iter().map(|r| 100 + 80 * r.attributes.len()).sum();
-        self.keys.heap_bytes() + self.arena.heap_bytes() + resources + self.groups.len() * 12 + self.scopes.len() * 160
+        let resources: usize = self
+            .resources
+            .iter()
+            .map(|r| 100 + 80 * r.attributes.len())
+            .sum();
+        self.keys.heap_bytes()
+            + self.arena.heap_bytes()
+            + resources
+            + self.groups.len() * 12
+            + self.scopes.len() * 160
     }
 }
 
@@ -160,8 +174,8 @@ impl Batch {
     }
 }
 
-/// Defines a batch type with plain columns and columns of arena references, and methods to copy, measure and encode
-/// them.
+/// Defines a batch type with plain columns and columns of arena references, and methods to copy,
+/// measure and encode them.
 macro_rules! batch {
     (
         $(#[$doc:meta])* $name:ident {
@@ -277,25 +291,52 @@ mod tests {
     fn take_keeps_rows_groups_and_strings() {
         let mut batch = LogBatch::default();
         for name in ["a", "b"] {
-            batch.common.resources.push(Resource { service_name: name.into(), ..Default::default() });
+            batch.common.resources.push(Resource {
+                service_name: name.into(),
+                ..Default::default()
+            });
         }
         batch.common.scopes.push(Scope::default());
         for row in 0..6i64 {
             let text = format!("body {row}");
-            let key = batch.common.keys.id(if row % 2 == 0 { "even" } else { "odd" });
+            let key = batch
+                .common
+                .keys
+                .id(if row % 2 == 0 { "even" } else { "odd" });
             let value = batch.common.arena.push(text.as_bytes());
             batch.attributes.push(key, Kind::Str, value.0);
-            batch.push_row(crate::logs::LogRow { time: row, body: value, ..Default::default() });
-            batch.common.close_group(u32::from(row >= 3), 0, row as u32 + 1);
+            batch.push_row(crate::logs::LogRow {
+                time: row,
+                body: value,
+                ..Default::default()
+            });
+            batch
+                .common
+                .close_group(u32::from(row >= 3), 0, row as u32 + 1);
         }
         let taken = batch.take(&[1, 4, 5]);
         assert_eq!(taken.time, [1, 4, 5]);
         assert_eq!(
             taken.common.groups,
-            [Group { resource: 0, scope: 0, end: 1 }, Group { resource: 1, scope: 0, end: 3 }]
+            [
+                Group {
+                    resource: 0,
+                    scope: 0,
+                    end: 1
+                },
+                Group {
+                    resource: 1,
+                    scope: 0,
+                    end: 3
+                }
+            ]
         );
         assert_eq!(taken.common.keys.names(), ["odd", "even"]);
-        let texts: Vec<&str> = taken.body.iter().map(|r| taken.common.arena.str(*r)).collect();
+        let texts: Vec<&str> = taken
+            .body
+            .iter()
+            .map(|r| taken.common.arena.str(*r))
+            .collect();
         assert_eq!(texts, ["body 1", "body 4", "body 5"]);
     }
 }

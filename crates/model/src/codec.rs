@@ -75,7 +75,10 @@ pub fn encode(batch: &Batch) -> Vec<u8> {
             1
         }
         Batch::Metrics(b) => {
-            put_json(&mut raw, &b.metrics.iter().map(MetricTable::from).collect::<Vec<_>>());
+            put_json(
+                &mut raw,
+                &b.metrics.iter().map(MetricTable::from).collect::<Vec<_>>(),
+            );
             b.encode_columns(&mut raw);
             2
         }
@@ -98,7 +101,11 @@ pub fn encode(batch: &Batch) -> Vec<u8> {
 /// Decodes a batch and validates all its references.
 pub fn decode(bytes: &[u8]) -> Result<Batch, CodecError> {
     if bytes.len() < HEADER {
-        return Err(CodecError::Length { column: "header", found: bytes.len(), expected: HEADER });
+        return Err(CodecError::Length {
+            column: "header",
+            found: bytes.len(),
+            expected: HEADER,
+        });
     }
     if bytes[0] != VERSION {
         return Err(CodecError::Version(bytes[0]));
@@ -106,22 +113,33 @@ pub fn decode(bytes: &[u8]) -> Result<Batch, CodecError> {
     let rows = u32::from_le_bytes([bytes[2], bytes[3], bytes[4], bytes[5]]) as usize;
     let raw_len = u32::from_le_bytes([bytes[6], bytes[7], bytes[8], bytes[9]]) as usize;
     if raw_len > MAX_RAW {
-        return Err(CodecError::Content(format!("unpacked length {raw_len} is over {MAX_RAW}")));
+        return Err(CodecError::Content(format!(
+            "unpacked length {raw_len} is over {MAX_RAW}"
+        )));
     }
-    let raw =
-        lz4_flex::block::decompress(&bytes[HEADER..], raw_len).map_err(|e| CodecError::Content(format!("lz4: {e}")))?;
+    let raw = lz4_flex::block::decompress(&bytes[HEADER..], raw_len)
+        .map_err(|e| CodecError::Content(format!("lz4: {e}")))?;
     let mut input = Reader { bytes: &raw };
     let (common, attributes) = input.common(rows)?;
     Ok(match bytes[1] {
         1 => {
-            let mut b = LogBatch { common, attributes, ..Default::default() };
+            let mut b = LogBatch {
+                common,
+                attributes,
+                ..Default::default()
+            };
             b.decode_columns(&mut input)?;
             Batch::Logs(b)
         }
         2 => {
             let metrics: Vec<MetricTable> = input.json("metrics")?;
             let metrics: Vec<Metric> = metrics.into_iter().map(Metric::from).collect();
-            let mut b = MetricBatch { common, attributes, metrics, ..Default::default() };
+            let mut b = MetricBatch {
+                common,
+                attributes,
+                metrics,
+                ..Default::default()
+            };
             b.decode_columns(&mut input)?;
             if b.metric.iter().any(|m| *m as usize >= b.metrics.len()) {
                 return Err(CodecError::Index("metric"));
@@ -129,7 +147,11 @@ pub fn decode(bytes: &[u8]) -> Result<Batch, CodecError> {
             Batch::Metrics(b)
         }
         3 => {
-            let mut b = SpanBatch { common, attributes, ..Default::default() };
+            let mut b = SpanBatch {
+                common,
+                attributes,
+                ..Default::default()
+            };
             b.decode_columns(&mut input)?;
             Batch::Traces(b)
         }
@@ -140,7 +162,10 @@ pub fn decode(bytes: &[u8]) -> Result<Batch, CodecError> {
 /// Reads the signal and row count from the header of an encoded batch.
 pub fn peek(bytes: &[u8]) -> Option<(crate::Signal, u32)> {
     let signal = crate::Signal::ALL.get((*bytes.get(1)?).checked_sub(1)? as usize)?;
-    Some((*signal, u32::from_le_bytes(bytes.get(2..6)?.try_into().ok()?)))
+    Some((
+        *signal,
+        u32::from_le_bytes(bytes.get(2..6)?.try_into().ok()?),
+    ))
 }
 
 fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
@@ -173,8 +198,22 @@ fn put_common(out: &mut Vec<u8>, common: &Common, attributes: &Attributes) {
     put_bytes(out, common.arena.as_bytes());
     put_slice(out, &common.groups);
     put_json(out, &common.keys.names());
-    put_json(out, &common.resources.iter().map(ResourceTable::from).collect::<Vec<_>>());
-    put_json(out, &common.scopes.iter().map(ScopeTable::from).collect::<Vec<_>>());
+    put_json(
+        out,
+        &common
+            .resources
+            .iter()
+            .map(ResourceTable::from)
+            .collect::<Vec<_>>(),
+    );
+    put_json(
+        out,
+        &common
+            .scopes
+            .iter()
+            .map(ScopeTable::from)
+            .collect::<Vec<_>>(),
+    );
 }
 
 /// Reads the decompressed bytes of a batch in order.
@@ -184,8 +223,15 @@ pub(crate) struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     fn take(&mut self, column: &'static str) -> Result<&'a [u8], CodecError> {
-        let short = |found, expected| CodecError::Length { column, found, expected };
-        let (len, rest) = self.bytes.split_first_chunk::<4>().ok_or(short(self.bytes.len(), 4))?;
+        let short = |found, expected| CodecError::Length {
+            column,
+            found,
+            expected,
+        };
+        let (len, rest) = self
+            .bytes
+            .split_first_chunk::<4>()
+            .ok_or(short(self.bytes.len(), 4))?;
         let len = u32::from_le_bytes(*len) as usize;
         let (taken, rest) = rest.split_at_checked(len).ok_or(short(rest.len(), len))?;
         self.bytes = rest;
@@ -196,22 +242,35 @@ impl<'a> Reader<'a> {
         let bytes = self.take(column)?;
         let size = std::mem::size_of::<T>();
         if !bytes.len().is_multiple_of(size) {
-            return Err(CodecError::Length { column, found: bytes.len(), expected: bytes.len() / size * size });
+            return Err(CodecError::Length {
+                column,
+                found: bytes.len(),
+                expected: bytes.len() / size * size,
+            });
         }
         Ok(Vec::read(bytes))
     }
 
-    pub(crate) fn column<T, C: Column<T>>(&mut self, column: &'static str, rows: usize) -> Result<C, CodecError> {
+    pub(crate) fn column<T, C: Column<T>>(
+        &mut self,
+        column: &'static str,
+        rows: usize,
+    ) -> Result<C, CodecError> {
         let bytes = self.take(column)?;
         let expected = rows * std::mem::size_of::<T>();
         if bytes.len() != expected {
-            return Err(CodecError::Length { column, found: bytes.len(), expected });
+            return Err(CodecError::Length {
+                column,
+                found: bytes.len(),
+                expected,
+            });
         }
         Ok(C::read(bytes))
     }
 
     fn json<T: Deserialize<'a>>(&mut self, column: &'static str) -> Result<T, CodecError> {
-        serde_json::from_slice(self.take(column)?).map_err(|e| CodecError::Content(format!("{column}: {e}")))
+        serde_json::from_slice(self.take(column)?)
+            .map_err(|e| CodecError::Content(format!("{column}: {e}")))
     }
 
     fn common(&mut self, rows: usize) -> Result<(Common, Attributes), CodecError> {
@@ -231,14 +290,22 @@ impl<'a> Reader<'a> {
             return Err(CodecError::Index("attributes.keys"));
         }
         for (kind, value) in kinds.iter().zip(&values) {
-            let text = matches!(Kind::from_u8(*kind), Some(Kind::Str | Kind::Bytes | Kind::Json));
+            let text = matches!(
+                Kind::from_u8(*kind),
+                Some(Kind::Str | Kind::Bytes | Kind::Json)
+            );
             if text && !arena.contains(Ref(*value)) {
-                return Err(CodecError::Reference { column: "attributes.values", reference: *value });
+                return Err(CodecError::Reference {
+                    column: "attributes.values",
+                    reference: *value,
+                });
             }
         }
         let groups_hold = groups.windows(2).all(|w| w[0].end < w[1].end)
             && groups.last().map_or(0, |g| g.end) as usize == rows
-            && groups.iter().all(|g| (g.resource as usize) < resources.len() && (g.scope as usize) < scopes.len());
+            && groups.iter().all(|g| {
+                (g.resource as usize) < resources.len() && (g.scope as usize) < scopes.len()
+            });
         if !groups_hold {
             return Err(CodecError::Index("groups"));
         }
@@ -249,7 +316,15 @@ impl<'a> Reader<'a> {
             scopes: scopes.into_iter().map(Scope::from).collect(),
             groups,
         };
-        Ok((common, Attributes { ends, keys, kinds, values }))
+        Ok((
+            common,
+            Attributes {
+                ends,
+                keys,
+                kinds,
+                values,
+            },
+        ))
     }
 }
 
@@ -258,13 +333,23 @@ struct ResourceTable(String, serde_json::Value, u32, String);
 
 impl From<&Resource> for ResourceTable {
     fn from(r: &Resource) -> Self {
-        ResourceTable(r.service_name.clone(), pairs(&r.attributes), r.dropped_attributes, r.schema_url.clone())
+        ResourceTable(
+            r.service_name.clone(),
+            pairs(&r.attributes),
+            r.dropped_attributes,
+            r.schema_url.clone(),
+        )
     }
 }
 
 impl From<ResourceTable> for Resource {
     fn from(t: ResourceTable) -> Self {
-        Resource { service_name: t.0, attributes: unpairs(&t.1), dropped_attributes: t.2, schema_url: t.3 }
+        Resource {
+            service_name: t.0,
+            attributes: unpairs(&t.1),
+            dropped_attributes: t.2,
+            schema_url: t.3,
+        }
     }
 }
 
@@ -273,13 +358,25 @@ struct ScopeTable(String, String, serde_json::Value, u32, String);
 
 impl From<&Scope> for ScopeTable {
     fn from(s: &Scope) -> Self {
-        ScopeTable(s.name.clone(), s.version.clone(), pairs(&s.attributes), s.dropped_attributes, s.schema_url.clone())
+        ScopeTable(
+            s.name.clone(),
+            s.version.clone(),
+            pairs(&s.attributes),
+            s.dropped_attributes,
+            s.schema_url.clone(),
+        )
     }
 }
 
 impl From<ScopeTable> for Scope {
     fn from(t: ScopeTable) -> Self {
-        Scope { name: t.0, version: t.1, attributes: unpairs(&t.2), dropped_attributes: t.3, schema_url: t.4 }
+        Scope {
+            name: t.0,
+            version: t.1,
+            attributes: unpairs(&t.2),
+            dropped_attributes: t.3,
+            schema_url: t.4,
+        }
     }
 }
 
@@ -290,7 +387,15 @@ impl From<&Metric> for MetricTable {
     fn from(m: &Metric) -> Self {
         let kind = m.metric_type as u8;
         let (name, unit, description) = (m.name.clone(), m.unit.clone(), m.description.clone());
-        MetricTable(name, unit, description, kind, m.monotonic, m.temporality, m.metadata.clone())
+        MetricTable(
+            name,
+            unit,
+            description,
+            kind,
+            m.monotonic,
+            m.temporality,
+            m.metadata.clone(),
+        )
     }
 }
 
@@ -322,7 +427,12 @@ fn pairs(attributes: &[(String, crate::Value)]) -> serde_json::Value {
 
 fn unpairs(table: &serde_json::Value) -> Vec<(String, crate::Value)> {
     let items = table.as_array().map(Vec::as_slice).unwrap_or_default();
-    let pair = |p: &[serde_json::Value]| Some((p.first()?.as_str()?.to_owned(), json::parse_value(p.get(1)?)));
+    let pair = |p: &[serde_json::Value]| {
+        Some((
+            p.first()?.as_str()?.to_owned(),
+            json::parse_value(p.get(1)?),
+        ))
+    };
     items.chunks(2).filter_map(pair).collect()
 }
 
@@ -335,13 +445,23 @@ mod tests {
 
     fn sample() -> Batch {
         let mut b = MetricBatch::default();
-        b.metrics.push(Metric { name: "m".into(), metric_type: MetricType::Sum, ..Default::default() });
-        b.common.scopes.push(Scope { name: "lib".into(), ..Default::default() });
+        b.metrics.push(Metric {
+            name: "m".into(),
+            metric_type: MetricType::Sum,
+            ..Default::default()
+        });
+        b.common.scopes.push(Scope {
+            name: "lib".into(),
+            ..Default::default()
+        });
         b.common.resources.push(Resource {
             service_name: "cart".into(),
             attributes: vec![
                 ("z".into(), Value::Double(f64::NEG_INFINITY)),
-                ("a".into(), Value::Array(vec![Value::Bytes(vec![1]), Value::Int(3)])),
+                (
+                    "a".into(),
+                    Value::Array(vec![Value::Bytes(vec![1]), Value::Int(3)]),
+                ),
             ],
             ..Default::default()
         });
@@ -349,7 +469,11 @@ mod tests {
             let key = b.common.keys.id("pod");
             let value = b.common.arena.push(format!("pod-{i}").as_bytes());
             b.attributes.push(key, Kind::Str, value.0);
-            b.push_row(MetricRow { time: i, value: i as u64, ..Default::default() });
+            b.push_row(MetricRow {
+                time: i,
+                value: i as u64,
+                ..Default::default()
+            });
         }
         b.common.close_group(0, 0, 100);
         Batch::Metrics(b)

@@ -1,13 +1,14 @@
 //! The columns of a batch: a value per row, or one value while all rows hold the same.
 //!
-//! A uniform column is encoded like any other. Without it, start times, flags and histogram fields would take 44 bytes
-//! of memory for each sample.
+//! A uniform column is encoded like any other. Without it, start times, flags and histogram fields
+//! would take 44 bytes of memory for each sample.
 
 use std::ops::{Index, IndexMut};
 
 use bytemuck::{NoUninit, Pod};
 
-/// The column operations that batches need. Every implementation encodes to the raw bytes of its values.
+/// The column operations that batches need. Every implementation encodes to the raw bytes of its
+/// values.
 pub(crate) trait Column<T> {
     /// Reserves capacity for `rows` more rows.
     fn reserve(&mut self, rows: usize);
@@ -129,7 +130,9 @@ impl<T: Pod> Column<T> for Uniform<T> {
             Some(value) if bytemuck::bytes_of(&value).iter().all(|byte| *byte == 0) => {
                 out.resize(out.len() + self.rows * size_of::<T>(), 0);
             }
-            Some(value) => (0..self.rows).for_each(|_| out.extend_from_slice(bytemuck::bytes_of(&value))),
+            Some(value) => {
+                (0..self.rows).for_each(|_| out.extend_from_slice(bytemuck::bytes_of(&value)))
+            }
             None => out.extend_from_slice(bytemuck::cast_slice(&self.values)),
         }
     }
@@ -138,13 +141,25 @@ impl<T: Pod> Column<T> for Uniform<T> {
         let size = size_of::<T>();
         let rows = bytes.len() / size;
         let Some((first, _)) = bytes.split_at_checked(size) else {
-            return Uniform { rows, value: T::zeroed(), values: Vec::new() };
+            return Uniform {
+                rows,
+                value: T::zeroed(),
+                values: Vec::new(),
+            };
         };
         // All values are equal if each equals the previous one.
         if bytes[size..rows * size] == bytes[..(rows - 1) * size] {
-            return Uniform { rows, value: bytemuck::pod_read_unaligned(first), values: Vec::new() };
+            return Uniform {
+                rows,
+                value: bytemuck::pod_read_unaligned(first),
+                values: Vec::new(),
+            };
         }
-        Uniform { rows, value: T::zeroed(), values: bytemuck::allocation::pod_collect_to_vec(bytes) }
+        Uniform {
+            rows,
+            value: T::zeroed(),
+            values: bytemuck::allocation::pod_collect_to_vec(bytes),
+        }
     }
 }
 
@@ -178,13 +193,21 @@ impl<T: Pod> IndexMut<usize> for Uniform<T> {
 /// Compares all rows bitwise.
 impl<T: Pod> PartialEq for Uniform<T> {
     fn eq(&self, other: &Self) -> bool {
-        self.rows == other.rows && self.iter().zip(other.iter()).all(|(one, other)| same(one, other))
+        self.rows == other.rows
+            && self
+                .iter()
+                .zip(other.iter())
+                .all(|(one, other)| same(one, other))
     }
 }
 
 impl<T: Pod> FromIterator<T> for Uniform<T> {
     fn from_iter<I: IntoIterator<Item = T>>(values: I) -> Self {
-        let mut column = Uniform { rows: 0, value: T::zeroed(), values: Vec::new() };
+        let mut column = Uniform {
+            rows: 0,
+            value: T::zeroed(),
+            values: Vec::new(),
+        };
         values.into_iter().for_each(|value| column.push(value));
         column
     }
@@ -197,16 +220,31 @@ mod tests {
     #[test]
     fn rows_are_those_of_a_vector() {
         let nan = f64::NAN;
-        for values in [vec![], vec![0.0], vec![0.0; 5], vec![1.5; 5], vec![0.0, 0.0, -0.0], vec![nan, nan, 2.0]] {
+        for values in [
+            vec![],
+            vec![0.0],
+            vec![0.0; 5],
+            vec![1.5; 5],
+            vec![0.0, 0.0, -0.0],
+            vec![nan, nan, 2.0],
+        ] {
             let column: Uniform<f64> = values.iter().copied().collect();
             let bits = |values: Vec<f64>| values.into_iter().map(f64::to_bits).collect::<Vec<_>>();
-            assert_eq!(bits(column.iter().copied().collect()), bits(values.clone()), "{values:?}");
+            assert_eq!(
+                bits(column.iter().copied().collect()),
+                bits(values.clone()),
+                "{values:?}"
+            );
             let mut bytes = Vec::new();
             column.put(&mut bytes);
             assert_eq!(bytes, bytemuck::cast_slice::<f64, u8>(&values));
             let read = Uniform::read(&bytes);
             assert_eq!(read, column);
-            assert_eq!(read.value().map(f64::to_bits), column.value().map(f64::to_bits), "{values:?}");
+            assert_eq!(
+                read.value().map(f64::to_bits),
+                column.value().map(f64::to_bits),
+                "{values:?}"
+            );
         }
     }
 
@@ -215,7 +253,10 @@ mod tests {
         let mut column: Uniform<u64> = std::iter::repeat_n(7, 1000).collect();
         assert_eq!((column.heap_bytes(), column.value()), (0, Some(7)));
         column[3] = 8;
-        assert_eq!((column[2], column[3], column[4], column.len()), (7, 8, 7, 1000));
+        assert_eq!(
+            (column[2], column[3], column[4], column.len()),
+            (7, 8, 7, 1000)
+        );
         assert_eq!(column.value(), None);
     }
 }

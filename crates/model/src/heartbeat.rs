@@ -1,5 +1,6 @@
-//! How the model represents the heartbeats of push clients. A receiver writes one for each instance that sends metrics.
-//! Queries use them to detect instances that stopped sending. They are stored, so any change needs a new [`VERSION`].
+//! How the model represents the heartbeats of push clients. A receiver writes one for each instance
+//! that sends metrics. Queries use them to detect instances that stopped sending. They are stored,
+//! so any change needs a new [`VERSION`].
 //!
 //! | Heartbeat | In the model |
 //! |---|---|
@@ -31,12 +32,17 @@ pub const VERSION: &str = "1";
 
 /// Returns the scope of heartbeats.
 pub fn scope() -> Scope {
-    Scope { name: SCOPE.to_owned(), version: VERSION.to_owned(), ..Default::default() }
+    Scope {
+        name: SCOPE.to_owned(),
+        version: VERSION.to_owned(),
+        ..Default::default()
+    }
 }
 
 /// Returns the metric of heartbeats.
 pub fn metric() -> Metric {
-    let description = "1: the instance sent metrics. Queries of series add a 0 for each that fell silent.";
+    let description =
+        "1: the instance sent metrics. Queries of series add a 0 for each that fell silent.";
     Metric {
         name: METRIC.to_owned(),
         description: description.to_owned(),

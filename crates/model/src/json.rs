@@ -1,9 +1,10 @@
-//! Encodes values as JSON without losing their types. Blocks use this form for attributes without their own column, and
-//! SQL shows it.
+//! Encodes values as JSON without losing their types. Blocks use this form for attributes without
+//! their own column, and SQL shows it.
 //!
-//! Integers have no fraction. Floats always have a fraction or an exponent. Values that JSON lacks become single-key
-//! objects, as in OTLP's JSON: `{"bytesValue":"<base64>"}`, `{"doubleValue":"NaN"}`. A map that looks like one of these
-//! is wrapped as `{"kvlistValue":{...}}`.
+//! Integers have no fraction. Floats always have a fraction or an exponent. Values that JSON lacks
+//! become single-key objects, as in OTLP's JSON: `{"bytesValue":"<base64>"}`,
+//! `{"doubleValue":"NaN"}`. A map that looks like one of these is wrapped as
+//! `{"kvlistValue":{...}}`.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -12,8 +13,8 @@ use crate::Value;
 
 const MARKERS: [&str; 3] = ["bytesValue", "doubleValue", "kvlistValue"];
 
-/// Returns whether `key` is reserved for encoding a type, like `bytesValue`. A map whose only key is reserved must be
-/// wrapped in `kvlistValue`, or it would be decoded as that type.
+/// Returns whether `key` is reserved for encoding a type, like `bytesValue`. A map whose only key
+/// is reserved must be wrapped in `kvlistValue`, or it would be decoded as that type.
 pub fn is_marker(key: &str) -> bool {
     MARKERS.contains(&key)
 }
@@ -145,7 +146,8 @@ pub fn write_object(out: &mut Vec<u8>, entries: &[(String, Value)]) {
     out.push(b'}');
 }
 
-/// Decodes a value. JSON from other sources may lack type information that this module's encoding keeps.
+/// Decodes a value. JSON from other sources may lack type information that this module's encoding
+/// keeps.
 pub fn parse_value(json: &serde_json::Value) -> Value {
     match json {
         serde_json::Value::Null => Value::Null,
@@ -156,8 +158,13 @@ pub fn parse_value(json: &serde_json::Value) -> Value {
         },
         serde_json::Value::String(v) => Value::Str(v.clone()),
         serde_json::Value::Array(items) => Value::Array(items.iter().map(parse_value).collect()),
-        serde_json::Value::Object(map) => parse_marker(map)
-            .unwrap_or_else(|| Value::Map(map.iter().map(|(k, v)| (k.clone(), parse_value(v))).collect())),
+        serde_json::Value::Object(map) => parse_marker(map).unwrap_or_else(|| {
+            Value::Map(
+                map.iter()
+                    .map(|(k, v)| (k.clone(), parse_value(v)))
+                    .collect(),
+            )
+        }),
     }
 }
 
@@ -167,24 +174,33 @@ fn parse_marker(map: &serde_json::Map<String, serde_json::Value>) -> Option<Valu
     }
     let (key, value) = map.iter().next()?;
     match (key.as_str(), value) {
-        ("bytesValue", serde_json::Value::String(text)) => BASE64.decode(text).ok().map(Value::Bytes),
+        ("bytesValue", serde_json::Value::String(text)) => {
+            BASE64.decode(text).ok().map(Value::Bytes)
+        }
         ("doubleValue", serde_json::Value::String(text)) => match text.as_str() {
             "NaN" => Some(Value::Double(f64::NAN)),
             "Infinity" => Some(Value::Double(f64::INFINITY)),
             "-Infinity" => Some(Value::Double(f64::NEG_INFINITY)),
             _ => None,
         },
-        ("kvlistValue", serde_json::Value::Object(inner)) => {
-            Some(Value::Map(inner.iter().map(|(k, v)| (k.clone(), parse_value(v))).collect()))
-        }
+        ("kvlistValue", serde_json::Value::Object(inner)) => Some(Value::Map(
+            inner
+                .iter()
+                .map(|(k, v)| (k.clone(), parse_value(v)))
+                .collect(),
+        )),
         _ => None,
     }
 }
 
-/// Decodes attributes that [`write_object`] wrote. The result is empty if the text is not an object.
+/// Decodes attributes that [`write_object`] wrote. The result is empty if the text is not an
+/// object.
 pub fn parse_object(text: &str) -> Vec<(String, Value)> {
     match serde_json::from_str::<serde_json::Map<String, serde_json::Value>>(text) {
-        Ok(map) => map.iter().map(|(k, v)| (k.clone(), parse_value(v))).collect(),
+        Ok(map) => map
+            .iter()
+            .map(|(k, v)| (k.clone(), parse_value(v)))
+            .collect(),
         Err(_) => Vec::new(),
     }
 }
@@ -201,7 +217,10 @@ mod tests {
             (Value::Int(i64::MIN), "-9223372036854775808"),
             (Value::Double(1.0), "1.0"),
             (Value::Double(1e300), "1e300"),
-            (Value::Double(f64::INFINITY), r#"{"doubleValue":"Infinity"}"#),
+            (
+                Value::Double(f64::INFINITY),
+                r#"{"doubleValue":"Infinity"}"#,
+            ),
             (Value::Bool(true), "true"),
             (Value::Bytes(vec![0, 255]), r#"{"bytesValue":"AP8="}"#),
             (Value::Array(vec![Value::Int(1), Value::Null]), "[1,null]"),

@@ -1,4 +1,5 @@
-//! Remembers which batch holds the labels of a series, so that later batches need to keep only samples.
+//! Remembers which batch holds the labels of a series, so that later batches need to keep only
+//! samples.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -14,7 +15,8 @@ type Place = (u32, u32);
 
 const NOWHERE: Place = (u32::MAX, u32::MAX);
 
-/// Maps one tenant's series to the batches that hold their labels. It keeps those batches alive, as thin samples do.
+/// Maps one tenant's series to the batches that hold their labels. It keeps those batches alive, as
+/// thin samples do.
 #[derive(Default)]
 pub struct LabelSources {
     label_batches: Vec<Arc<Batch>>,
@@ -22,12 +24,18 @@ pub struct LabelSources {
 }
 
 impl LabelSources {
-    /// Adds the newest batch and returns the full and thin batches to keep, in read order. Rows with the same series
-    /// and time keep their order.
+    /// Adds the newest batch and returns the full and thin batches to keep, in read order. Rows
+    /// with the same series and time keep their order.
     pub fn thin(&mut self, batch: &Arc<Batch>) -> Vec<Piece> {
-        let Batch::Metrics(metrics) = &**batch else { return vec![batch.clone().into()] };
+        let Batch::Metrics(metrics) = &**batch else {
+            return vec![batch.clone().into()];
+        };
         let places = self.places(metrics);
-        let whole: Vec<u32> = (0..).zip(&places).filter(|(_, place)| **place == NOWHERE).map(|(row, _)| row).collect();
+        let whole: Vec<u32> = (0..)
+            .zip(&places)
+            .filter(|(_, place)| **place == NOWHERE)
+            .map(|(row, _)| row)
+            .collect();
         let samples = places.len() - whole.len();
         if samples == 0 || places.len() != metrics.rows() {
             self.remember(batch);
@@ -41,7 +49,9 @@ impl LabelSources {
             self.remember(&rest);
             pieces.push(rest.into());
         }
-        pieces.push(Piece::Thin(Arc::new(self.samples(metrics, &places, samples))));
+        pieces.push(Piece::Thin(Arc::new(
+            self.samples(metrics, &places, samples),
+        )));
         pieces
     }
 
@@ -56,15 +66,16 @@ impl LabelSources {
     fn places(&self, batch: &MetricBatch) -> Vec<Place> {
         let mut places = Vec::with_capacity(batch.series.len());
         let mut same = Same::new(batch);
-        // If one row of a series is kept in full, all its rows must be. Splitting them between pieces would change
-        // their order.
+        // If one row of a series is kept in full, all its rows must be. Splitting them between
+        // pieces would change their order.
         let mut whole: HashSet<[u64; 2], FixedState> = HashSet::default();
         for (number, (group, rows)) in batch.common.group_ranges().enumerate() {
             for row in rows {
                 let place = match self.series.get(&batch.series[row]) {
                     None => NOWHERE,
                     Some(place)
-                        if is_number(batch, row) && self.tells(*place, batch, row, (number, group), &mut same) =>
+                        if is_number(batch, row)
+                            && self.tells(*place, batch, row, (number, group), &mut same) =>
                     {
                         *place
                     }
@@ -77,13 +88,18 @@ impl LabelSources {
             }
         }
         if !whole.is_empty() {
-            let of_whole = batch.series.iter().zip(&mut places).filter(|(series, _)| whole.contains(*series));
+            let of_whole = batch
+                .series
+                .iter()
+                .zip(&mut places)
+                .filter(|(series, _)| whole.contains(*series));
             of_whole.for_each(|(_, place)| *place = NOWHERE);
         }
         places
     }
 
-    /// Returns whether a stored row matches a numeric sample in everything except time, start time and value.
+    /// Returns whether a stored row matches a numeric sample in everything except time, start time
+    /// and value.
     fn tells(
         &self,
         (number, at): Place,
@@ -92,7 +108,9 @@ impl LabelSources {
         (group_number, group): (usize, Group),
         same: &mut Same,
     ) -> bool {
-        let Batch::Metrics(label_batch) = &*self.label_batches[number as usize] else { return false };
+        let Batch::Metrics(label_batch) = &*self.label_batches[number as usize] else {
+            return false;
+        };
         if label_batch.point_kind[at as usize] != batch.point_kind[row] {
             return false;
         }
@@ -103,11 +121,15 @@ impl LabelSources {
             }
             same.metrics[mine] = (number, metric);
         }
-        let owner = label_batch.common.groups.partition_point(|group| group.end <= at);
+        let owner = label_batch
+            .common
+            .groups
+            .partition_point(|group| group.end <= at);
         if same.groups[group_number] != (number, owner as u32) {
             let theirs = label_batch.common.groups[owner];
             let (resources, scopes) = (&label_batch.common.resources, &label_batch.common.scopes);
-            if resources[theirs.resource as usize] != batch.common.resources[group.resource as usize]
+            if resources[theirs.resource as usize]
+                != batch.common.resources[group.resource as usize]
                 || scopes[theirs.scope as usize] != batch.common.scopes[group.scope as usize]
             {
                 return false;
@@ -119,10 +141,17 @@ impl LabelSources {
 
     /// Registers the numeric rows of a batch as the label source for their series.
     fn remember(&mut self, batch: &Arc<Batch>) {
-        let Batch::Metrics(metrics) = &**batch else { return };
+        let Batch::Metrics(metrics) = &**batch else {
+            return;
+        };
         let number = self.label_batches.len() as u32;
         let mut tells = false;
-        for (row, series) in metrics.series.iter().enumerate().filter(|(row, _)| is_number(metrics, *row)) {
+        for (row, series) in metrics
+            .series
+            .iter()
+            .enumerate()
+            .filter(|(row, _)| is_number(metrics, *row))
+        {
             self.series.insert(*series, (number, row as u32));
             tells = true;
         }
@@ -134,9 +163,14 @@ impl LabelSources {
     fn samples(&self, batch: &MetricBatch, places: &[Place], samples: usize) -> ThinBatch {
         let mut thin = ThinBatch::with_capacity(samples);
         let mut numbers: Vec<Option<usize>> = vec![None; self.label_batches.len()];
-        for (row, (number, at)) in places.iter().enumerate().filter(|(_, place)| **place != NOWHERE) {
+        for (row, (number, at)) in places
+            .iter()
+            .enumerate()
+            .filter(|(_, place)| **place != NOWHERE)
+        {
             let label_batch = &mut numbers[*number as usize];
-            *label_batch = label_batch.or_else(|| thin.add_label_batch(self.label_batches[*number as usize].clone()));
+            *label_batch = label_batch
+                .or_else(|| thin.add_label_batch(self.label_batches[*number as usize].clone()));
             if let Some(label_batch) = *label_batch {
                 thin.push((label_batch, *at as usize), batch, row);
             }
@@ -148,15 +182,18 @@ impl LabelSources {
 
 /// Returns whether a point has only a timestamp and a value.
 fn is_number(batch: &MetricBatch, row: usize) -> bool {
-    matches!(PointKind::from_u8(batch.point_kind[row]), Some(PointKind::Int | PointKind::Double))
-        && batch.flags[row] == 0
+    matches!(
+        PointKind::from_u8(batch.point_kind[row]),
+        Some(PointKind::Int | PointKind::Double)
+    ) && batch.flags[row] == 0
         && batch.buckets[row].is_empty()
         && batch.exemplars[row].is_empty()
         && batch.count[row] == 0
         && batch.sum[row].to_bits() == 0
 }
 
-/// Caches successful comparisons with label batches. Adjacent rows usually share their metric, resource and scope.
+/// Caches successful comparisons with label batches. Adjacent rows usually share their metric,
+/// resource and scope.
 struct Same {
     /// For each metric of the batch: a label batch, and the equal metric in it.
     metrics: Vec<Place>,
@@ -166,7 +203,10 @@ struct Same {
 
 impl Same {
     fn new(batch: &MetricBatch) -> Self {
-        Same { metrics: vec![NOWHERE; batch.metrics.len()], groups: vec![NOWHERE; batch.common.groups.len()] }
+        Same {
+            metrics: vec![NOWHERE; batch.metrics.len()],
+            groups: vec![NOWHERE; batch.common.groups.len()],
+        }
     }
 }
 

@@ -5,7 +5,8 @@ use std::sync::{Mutex, PoisonError};
 
 use crate::TenantId;
 
-/// The maximum number of tenant labels. Any client can invent tenant names, and a label's memory is never freed.
+/// The maximum number of tenant labels. Any client can invent tenant names, and a label's memory is
+/// never freed.
 const MAX_TENANTS: usize = 1_000;
 
 /// The tenants that have a label of their own.
@@ -15,7 +16,8 @@ pub struct TenantLabels {
 }
 
 impl TenantLabels {
-    /// Returns the tenant's label: its name, or `other` for those that came after the first thousand.
+    /// Returns the tenant's label: its name, or `other` for those that came after the first
+    /// thousand.
     pub fn of(&self, tenant: &TenantId) -> String {
         // The set is always consistent, so a poisoned lock is safe to use.
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
@@ -39,6 +41,9 @@ mod tests {
         for n in 0..MAX_TENANTS {
             assert_eq!(of(n), format!("t{n}"));
         }
-        assert_eq!((of(MAX_TENANTS), of(0)), ("other".to_owned(), "t0".to_owned()));
+        assert_eq!(
+            (of(MAX_TENANTS), of(0)),
+            ("other".to_owned(), "t0".to_owned())
+        );
     }
 }

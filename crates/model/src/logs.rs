@@ -8,7 +8,8 @@ batch! {
     /// Log records. All columns have one value per row.
     LogBatch {
         plain {
-            /// The record's time in Unix nanoseconds. Falls back to its observed time, then to its arrival time.
+            /// The record's time in Unix nanoseconds. Falls back to its observed time, then to its
+            /// arrival time.
             time: Vec<i64>,
             /// The observed time in Unix nanoseconds, or 0 if it was not sent.
             observed_time: Vec<i64>,
@@ -28,7 +29,8 @@ batch! {
         refs {
             /// Severity as the sender named it.
             severity_text: Vec,
-            /// The record's body. Text is stored unchanged, and other types as JSON text ([`crate::json`]).
+            /// The record's body. Text is stored unchanged, and other types as JSON text
+            /// ([`crate::json`]).
             body: Vec,
             /// OTLP event name.
             event_name: Vec,

@@ -25,7 +25,9 @@ impl MetricType {
     /// Returns the type with this number.
     pub fn from_u8(n: u8) -> Option<Self> {
         use MetricType::*;
-        [Gauge, Sum, Histogram, ExponentialHistogram, Summary].get(n as usize).copied()
+        [Gauge, Sum, Histogram, ExponentialHistogram, Summary]
+            .get(n as usize)
+            .copied()
     }
 
     /// Returns the name that SQL shows.
@@ -68,8 +70,8 @@ pub enum PointKind {
     /// `value` holds the bits of a float.
     #[default]
     Double = 1,
-    /// The point has no value and marks the series as stale. If it has no flags, it is not a sample: see
-    /// [`crate::prometheus::is_sample`].
+    /// The point has no value and marks the series as stale. If it has no flags, it is not a
+    /// sample: see [`crate::prometheus::is_sample`].
     None = 2,
     /// `count`, `sum` and `buckets` hold a distribution.
     Distribution = 3,
@@ -81,7 +83,9 @@ impl PointKind {
     /// Returns the kind with this number.
     pub fn from_u8(n: u8) -> Option<Self> {
         use PointKind::*;
-        [Int, Double, None, Distribution, DistributionWithoutSum].get(n as usize).copied()
+        [Int, Double, None, Distribution, DistributionWithoutSum]
+            .get(n as usize)
+            .copied()
     }
 }
 
@@ -91,8 +95,8 @@ batch! {
         plain {
             /// Index into `metrics`.
             metric: Vec<u32>,
-            /// The series id: a hash of resource, scope, metric and attributes. The order of attributes does not affect
-            /// it.
+            /// The series id: a hash of resource, scope, metric and attributes. The order of
+            /// attributes does not affect it.
             series: Vec<[u64; 2]>,
             /// The point's time in Unix nanoseconds.
             time: Vec<i64>,
@@ -110,12 +114,15 @@ batch! {
             flags: Uniform<u32>,
         }
         refs {
-            /// JSON of a distribution: histogram `{"bounds":[],"counts":[],"min":,"max":}`, exponential
+            /// JSON of a distribution: histogram `{"bounds":[],"counts":[],"min":,"max":}`,
+            /// exponential
             /// `{"scale":,"zero_count":,"zero_threshold":,"positive":{"offset":,"counts":[]},"negative":{..},"min":,"max":}`,
-            /// summary `{"quantiles":[{"quantile":,"value":}]}`; empty for a number. Prometheus' native histograms
-            /// add `"reset_hint"` and `"float_count"`, see [`crate::prometheus`].
+            /// summary `{"quantiles":[{"quantile":,"value":}]}`; empty for a number. Prometheus'
+            /// native histograms add `"reset_hint"` and `"float_count"`, see [`crate::prometheus`].
             buckets: Uniform,
-            /// JSON array of `{"time_unix_nano":N,"value":,"trace_id":"hex","span_id":"hex","attributes":{}}`; empty for none.
+            /// JSON array of
+            /// `{"time_unix_nano":N,"value":,"trace_id":"hex","span_id":"hex","attributes":{}}`;
+            /// empty for none.
             exemplars: Uniform,
         }
         tables {

@@ -1,5 +1,5 @@
-//! How the model represents a Prometheus series. Receivers of Prometheus protocols write this form, and queries read
-//! it. It is stored, so any change needs a new [`VERSION`].
+//! How the model represents a Prometheus series. Receivers of Prometheus protocols write this form,
+//! and queries read it. It is stored, so any change needs a new [`VERSION`].
 //!
 //! | Of Prometheus | In the model |
 //! |---|---|
@@ -14,23 +14,25 @@
 //! | an exemplar | an entry of `exemplars` of a sample of its series, see below |
 //! | type, help and unit of a metric | a row of its own, see [`metadata`] |
 //!
-//! A metric's type arrives late or never, so it is not part of a series' identity. All float samples are stored as
-//! non-monotonic gauges without temporality.
+//! A metric's type arrives late or never, so it is not part of a series' identity. All float
+//! samples are stored as non-monotonic gauges without temporality.
 //!
-//! **Native histograms.** Schemas -4 to 52 are stored as exponential histograms, and custom bounds (schema -53) as
-//! histograms. `buckets` is the JSON that [`crate::metrics`] documents, and `scale` is the schema. Bucket `i` ends at
-//! `base^i` in Prometheus but starts there in OpenTelemetry, so `offset` is the first bucket's index minus one. Gaps
-//! between spans become zero buckets. Two extra keys hold data that OpenTelemetry lacks. `"reset_hint"` is one of
-//! [`RESET_HINTS`], or absent if unknown. `"float_count"` is the count of a float histogram. Such a histogram's counts
-//! are JSON floats, and the column `count` holds the integer part. A histogram whose sum has the bits of [`STALE_NAN`]
-//! is a staleness marker. The sender chooses a marker's type, so any marker ends the float series and both kinds of
-//! histogram with its labels.
+//! **Native histograms.** Schemas -4 to 52 are stored as exponential histograms, and custom bounds
+//! (schema -53) as histograms. `buckets` is the JSON that [`crate::metrics`] documents, and `scale`
+//! is the schema. Bucket `i` ends at `base^i` in Prometheus but starts there in OpenTelemetry, so
+//! `offset` is the first bucket's index minus one. Gaps between spans become zero buckets. Two
+//! extra keys hold data that OpenTelemetry lacks. `"reset_hint"` is one of [`RESET_HINTS`], or
+//! absent if unknown. `"float_count"` is the count of a float histogram. Such a histogram's counts
+//! are JSON floats, and the column `count` holds the integer part. A histogram whose sum has the
+//! bits of [`STALE_NAN`] is a staleness marker. The sender chooses a marker's type, so any marker
+//! ends the float series and both kinds of histogram with its labels.
 //!
-//! **Exemplars.** Prometheus sends them separately from samples. An exemplar is attached to a sample of its series in
-//! the same request: the last one at or before its time, or else the first one after it. If there is none, it gets a
-//! row that is not a sample: a [`PointKind::None`] of the gauge with flags 0, at the time of the first exemplar (see
-//! [`is_sample`]). The labels `trace_id` and `span_id` become the exemplar's ids if they are 32 and 16 lower-case hex
-//! digits. Otherwise they become attributes.
+//! **Exemplars.** Prometheus sends them separately from samples. An exemplar is attached to a
+//! sample of its series in the same request: the last one at or before its time, or else the first
+//! one after it. If there is none, it gets a row that is not a sample: a [`PointKind::None`] of the
+//! gauge with flags 0, at the time of the first exemplar (see [`is_sample`]). The labels `trace_id`
+//! and `span_id` become the exemplar's ids if they are 32 and 16 lower-case hex digits. Otherwise
+//! they become attributes.
 
 use crate::Value;
 use crate::batch::{Resource, Scope};
@@ -39,7 +41,8 @@ use crate::metrics::{Metric, MetricBatch, MetricRow, MetricType, PointKind};
 /// The name of the scope whose series came with Prometheus' labels.
 pub const SCOPE: &str = "io.bonghwa.prometheus";
 
-/// The coarsest schema of native histograms that queries read; finer ones than [`FINEST_SCHEMA`] are merged.
+/// The coarsest schema of native histograms that queries read; finer ones than [`FINEST_SCHEMA`]
+/// are merged.
 pub const COARSEST_SCHEMA: i32 = -4;
 
 /// The finest schema that Prometheus shows.
@@ -70,26 +73,40 @@ pub const STALE_NAN: u64 = 0x7ff0_0000_0000_0002;
 pub const TYPE_KEY: &str = "prometheus.type";
 
 /// Prometheus' metric types by their protobuf numbers.
-pub const TYPES: [&str; 8] =
-    ["unknown", "counter", "gauge", "histogram", "gaugehistogram", "summary", "info", "stateset"];
+pub const TYPES: [&str; 8] = [
+    "unknown",
+    "counter",
+    "gauge",
+    "histogram",
+    "gaugehistogram",
+    "summary",
+    "info",
+    "stateset",
+];
 
 /// The reset hints of native histograms by their protobuf numbers; the first is not written.
 pub const RESET_HINTS: [&str; 4] = ["unknown", "yes", "no", "gauge"];
 
 /// Returns the instrumentation scope of Prometheus series.
 pub fn scope() -> Scope {
-    Scope { name: SCOPE.to_owned(), version: VERSION.to_owned(), ..Default::default() }
+    Scope {
+        name: SCOPE.to_owned(),
+        version: VERSION.to_owned(),
+        ..Default::default()
+    }
 }
 
-/// Returns whether a row is a sample of a series, and not one that only holds exemplars or metadata.
+/// Returns whether a row is a sample of a series, and not one that only holds exemplars or
+/// metadata.
 pub fn is_sample(kind: PointKind, flags: u32) -> bool {
     kind != PointKind::None || flags != 0
 }
 
 /// Returns the resource of a series with these labels. Empty labels count as missing.
 ///
-/// `service.name` is the job. A job `namespace/name` is split into `service.namespace` and `service.name`.
-/// `service.instance.id` is the instance. `unnamed` is the service name if there is no job.
+/// `service.name` is the job. A job `namespace/name` is split into `service.namespace` and
+/// `service.name`. `service.instance.id` is the instance. `unnamed` is the service name if there is
+/// no job.
 pub fn resource(job: &str, instance: &str, unnamed: &str) -> Resource {
     let mut attributes = Vec::with_capacity(3);
     let mut add = |key: &str, value: &str| {
@@ -102,7 +119,11 @@ pub fn resource(job: &str, instance: &str, unnamed: &str) -> Resource {
     add("service.name", name);
     add("service.instance.id", instance);
     let service_name = if name.is_empty() { unnamed } else { name };
-    Resource { service_name: service_name.to_owned(), attributes, ..Default::default() }
+    Resource {
+        service_name: service_name.to_owned(),
+        attributes,
+        ..Default::default()
+    }
 }
 
 /// Splits a job into the service's namespace and name.
@@ -127,7 +148,8 @@ pub struct Metadata {
 }
 
 impl Metadata {
-    /// Converts to a metric of the closest type. The Prometheus type is kept in its metadata under [`TYPE_KEY`].
+    /// Converts to a metric of the closest type. The Prometheus type is kept in its metadata under
+    /// [`TYPE_KEY`].
     pub fn metric(&self) -> Metric {
         let (metric_type, monotonic, temporality) = match self.metric_type {
             1 => (MetricType::Sum, true, 2),
@@ -149,16 +171,24 @@ impl Metadata {
     }
 }
 
-/// Converts each metadata entry to a [`PointKind::None`] row at its arrival time, without flags or attributes. The rows
-/// have the scope [`METADATA_SCOPE`] and the service [`METADATA_SERVICE`]. `series` computes a metric's series id.
+/// Converts each metadata entry to a [`PointKind::None`] row at its arrival time, without flags or
+/// attributes. The rows have the scope [`METADATA_SCOPE`] and the service [`METADATA_SERVICE`].
+/// `series` computes a metric's series id.
 pub fn metadata(
     families: &[Metadata],
     arrival: i64,
     series: impl Fn(&Resource, &Scope, &Metric) -> [u64; 2],
 ) -> MetricBatch {
     let mut batch = MetricBatch::default();
-    let resource = Resource { service_name: METADATA_SERVICE.to_owned(), ..Default::default() };
-    let scope = Scope { name: METADATA_SCOPE.to_owned(), version: VERSION.to_owned(), ..Default::default() };
+    let resource = Resource {
+        service_name: METADATA_SERVICE.to_owned(),
+        ..Default::default()
+    };
+    let scope = Scope {
+        name: METADATA_SCOPE.to_owned(),
+        version: VERSION.to_owned(),
+        ..Default::default()
+    };
     for family in families {
         let metric = family.metric();
         let row = MetricRow {
@@ -205,7 +235,10 @@ mod tests {
             ]
         );
         let nobody = resource("", "", "unknown_service");
-        assert_eq!((nobody.service_name.as_str(), nobody.attributes.len()), ("unknown_service", 0));
+        assert_eq!(
+            (nobody.service_name.as_str(), nobody.attributes.len()),
+            ("unknown_service", 0)
+        );
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! References into a batch's arena: offset and length in one `u64`.
 
-/// The location of a byte string in an arena. The high 32 bits are the offset, and the low 32 bits the length.
+/// The location of a byte string in an arena. The high 32 bits are the offset, and the low 32 bits
+/// the length.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, bytemuck::Pod, bytemuck::Zeroable)]
 #[repr(transparent)]
 pub struct Ref(pub u64);
@@ -20,8 +21,8 @@ impl Ref {
     }
 }
 
-/// The bytes of all strings of a batch, at most 4 GiB. The limits on request size (see `wire`) and on merged batches
-/// keep it far below that.
+/// The bytes of all strings of a batch, at most 4 GiB. The limits on request size (see `wire`) and
+/// on merged batches keep it far below that.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Arena {
     bytes: Vec<u8>,
@@ -30,7 +31,9 @@ pub struct Arena {
 impl Arena {
     /// Creates an arena with room for `capacity` bytes.
     pub fn with_capacity(capacity: usize) -> Self {
-        Arena { bytes: Vec::with_capacity(capacity) }
+        Arena {
+            bytes: Vec::with_capacity(capacity),
+        }
     }
 
     /// Wraps bytes that references already point into.
@@ -80,7 +83,11 @@ impl Arena {
         let start = self.bytes.len();
         write(&mut self.bytes);
         let len = self.bytes.len() - start;
-        if len == 0 { Ref::EMPTY } else { Ref(((start as u64) << 32) | len as u64) }
+        if len == 0 {
+            Ref::EMPTY
+        } else {
+            Ref(((start as u64) << 32) | len as u64)
+        }
     }
 
     /// Returns a reference to all bytes from offset `start` on.
@@ -96,14 +103,15 @@ impl Arena {
         self.bytes.truncate(len);
     }
 
-    /// Returns the referenced bytes, or an empty slice if they are outside the arena. `codec::decode` rejects batches
-    /// with such references.
+    /// Returns the referenced bytes, or an empty slice if they are outside the arena.
+    /// `codec::decode` rejects batches with such references.
     #[inline]
     pub fn bytes(&self, r: Ref) -> &[u8] {
         self.bytes.get(r.range()).unwrap_or_default()
     }
 
-    /// Returns the referenced text. Writers push only valid UTF-8 as text. Invalid UTF-8 reads as the empty string.
+    /// Returns the referenced text. Writers push only valid UTF-8 as text. Invalid UTF-8 reads as
+    /// the empty string.
     #[inline]
     pub fn str(&self, r: Ref) -> &str {
         std::str::from_utf8(self.bytes(r)).unwrap_or_default()

@@ -37,10 +37,12 @@ batch! {
             name: Vec,
             /// The message that describes the span's status.
             status_message: Vec,
-            /// JSON array of `{"time_unix_nano":N,"name":"","attributes":{},"dropped_attributes_count":N}`;
-            /// empty for none.
+            /// JSON array of
+            /// `{"time_unix_nano":N,"name":"","attributes":{},"dropped_attributes_count":N}`; empty
+            /// for none.
             events: Vec,
-            /// JSON array of `{"trace_id":"hex","span_id":"hex","trace_state":"","flags":N,"attributes":{},"dropped_attributes_count":N}`;
+            /// JSON array of
+            /// `{"trace_id":"hex","span_id":"hex","trace_state":"","flags":N,"attributes":{},"dropped_attributes_count":N}`;
             /// empty for none.
             links: Vec,
         }
@@ -49,7 +51,14 @@ batch! {
 }
 
 /// Names of OTLP's span kinds, by number, as TraceQL spells them.
-pub const SPAN_KINDS: [&str; 6] = ["unspecified", "internal", "server", "client", "producer", "consumer"];
+pub const SPAN_KINDS: [&str; 6] = [
+    "unspecified",
+    "internal",
+    "server",
+    "client",
+    "producer",
+    "consumer",
+];
 
 /// Names of OTLP's status codes, by number, as TraceQL spells them.
 pub const STATUS_CODES: [&str; 3] = ["unset", "ok", "error"];

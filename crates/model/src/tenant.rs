@@ -10,19 +10,25 @@ pub struct TenantId(Arc<str>);
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum TenantError {
     /// The name has no characters.
-    #[error("X-Scope-OrgID is empty: name a tenant, or leave the header out for the tenant `default`")]
+    #[error(
+        "X-Scope-OrgID is empty: name a tenant, or leave the header out for the tenant `default`"
+    )]
     Empty,
     /// The name is longer than 150 bytes.
     #[error("X-Scope-OrgID is {0} bytes long: a tenant name has at most 150")]
     TooLong(usize),
     /// The name has a character outside the allowed set.
-    #[error("X-Scope-OrgID has the character {0:?}: a tenant name is made of letters, digits and ! - _ . * ' ( )")]
+    #[error(
+        "X-Scope-OrgID has the character {0:?}: a tenant name is made of letters, digits and ! - _ . * ' ( )"
+    )]
     Character(char),
     /// The names `.` and `..` are reserved, because they have a special meaning in paths.
     #[error("X-Scope-OrgID is {0:?}, which is not a tenant name: use another")]
     Reserved(String),
     /// Several tenants were given where only one is allowed.
-    #[error("X-Scope-OrgID is {0:?}: what is written goes to one tenant, name only that one; several are for reading")]
+    #[error(
+        "X-Scope-OrgID is {0:?}: what is written goes to one tenant, name only that one; several are for reading"
+    )]
     Several(String),
     /// The request names more tenants than one read allows.
     #[error("X-Scope-OrgID names {0} tenants: one read covers at most {most}, split it", most = MOST_TENANTS)]
@@ -49,7 +55,10 @@ impl TenantId {
         if name == "." || name == ".." {
             return Err(TenantError::Reserved(name.to_owned()));
         }
-        if let Some(c) = name.chars().find(|c| !(c.is_ascii_alphanumeric() || "!-_.*'()".contains(*c))) {
+        if let Some(c) = name
+            .chars()
+            .find(|c| !(c.is_ascii_alphanumeric() || "!-_.*'()".contains(*c)))
+        {
             return Err(TenantError::Character(c));
         }
         Ok(TenantId(Arc::from(name)))
@@ -68,7 +77,11 @@ pub struct TenantSet(Arc<[TenantId]>);
 impl TenantSet {
     /// Parses `a` or `a|b`, the syntax of Mimir, Loki and Tempo. Duplicates are ignored.
     pub fn parse(text: &str) -> Result<Self, TenantError> {
-        Self::new(text.split('|').map(TenantId::new).collect::<Result<Vec<_>, _>>()?)
+        Self::new(
+            text.split('|')
+                .map(TenantId::new)
+                .collect::<Result<Vec<_>, _>>()?,
+        )
     }
 
     /// Returns the set of these tenants.
@@ -155,7 +168,10 @@ mod tests {
         ] {
             assert_eq!(TenantId::new(name).err(), expected, "{name}");
         }
-        assert_eq!(TenantId::new(&"x".repeat(151)).err(), Some(TenantError::TooLong(151)));
+        assert_eq!(
+            TenantId::new(&"x".repeat(151)).err(),
+            Some(TenantError::TooLong(151))
+        );
     }
 
     #[test]
@@ -169,12 +185,30 @@ mod tests {
             ("a|..", Err(TenantError::Reserved("..".into()))),
             ("a|b c", Err(TenantError::Character(' '))),
         ] {
-            assert_eq!(TenantSet::parse(text).map(|set| set.to_string()), expected.map(str::to_owned), "{text}");
+            assert_eq!(
+                TenantSet::parse(text).map(|set| set.to_string()),
+                expected.map(str::to_owned),
+                "{text}"
+            );
         }
-        let many = |count: usize| (0..count).map(|n| n.to_string()).collect::<Vec<_>>().join("|");
-        assert_eq!(TenantSet::parse(&many(MOST_TENANTS)).map(|set| set.iter().len()), Ok(MOST_TENANTS));
-        assert_eq!(TenantSet::parse(&many(MOST_TENANTS + 1)), Err(TenantError::TooMany(MOST_TENANTS + 1)));
-        assert_eq!(TenantSet::parse("a").as_ref().map(TenantSet::only), Ok(Ok(&TenantId(Arc::from("a")))));
+        let many = |count: usize| {
+            (0..count)
+                .map(|n| n.to_string())
+                .collect::<Vec<_>>()
+                .join("|")
+        };
+        assert_eq!(
+            TenantSet::parse(&many(MOST_TENANTS)).map(|set| set.iter().len()),
+            Ok(MOST_TENANTS)
+        );
+        assert_eq!(
+            TenantSet::parse(&many(MOST_TENANTS + 1)),
+            Err(TenantError::TooMany(MOST_TENANTS + 1))
+        );
+        assert_eq!(
+            TenantSet::parse("a").as_ref().map(TenantSet::only),
+            Ok(Ok(&TenantId(Arc::from("a"))))
+        );
         let several = TenantSet::parse("b|a").map(|set| set.only().cloned());
         assert_eq!(several, Ok(Err(TenantError::Several("a|b".into()))));
     }

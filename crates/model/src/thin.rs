@@ -1,4 +1,5 @@
-//! Thin batches: samples without labels. Each sample refers to a row of another batch that holds its labels.
+//! Thin batches: samples without labels. Each sample refers to a row of another batch that holds
+//! its labels.
 
 use std::sync::Arc;
 
@@ -38,7 +39,8 @@ impl Piece {
         })
     }
 
-    /// Returns the batches that hold the resources of this piece's rows. They may hold other resources too.
+    /// Returns the batches that hold the resources of this piece's rows. They may hold other
+    /// resources too.
     pub fn batches(&self) -> &[Arc<Batch>] {
         match self {
             Piece::Whole(batch) => std::slice::from_ref(batch),
@@ -55,8 +57,8 @@ impl Piece {
     }
 }
 
-/// Numeric samples that store only time, start time and value. Labels and all other fields come from a row of another
-/// batch, called the teller.
+/// Numeric samples that store only time, start time and value. Labels and all other fields come
+/// from a row of another batch, called the teller.
 #[derive(Debug, Default)]
 pub struct ThinBatch {
     label_batches: Vec<Arc<Batch>>,
@@ -110,7 +112,8 @@ impl ThinBatch {
         self.label_batch(label_batch).start_time[row].wrapping_add(self.start[sample])
     }
 
-    /// Returns an integer or the bits of a float, depending on the kind of the row that holds the labels.
+    /// Returns an integer or the bits of a float, depending on the kind of the row that holds the
+    /// labels.
     pub fn value(&self, sample: usize) -> u64 {
         self.value[sample]
     }
@@ -128,21 +131,39 @@ impl ThinBatch {
 
     /// Creates a batch with capacity for `rows` samples.
     pub(crate) fn with_capacity(rows: usize) -> Self {
-        ThinBatch { told: Vec::with_capacity(rows), value: Vec::with_capacity(rows), ..Default::default() }
+        ThinBatch {
+            told: Vec::with_capacity(rows),
+            value: Vec::with_capacity(rows),
+            ..Default::default()
+        }
     }
 
-    /// Adds a batch that holds labels and returns its number. Returns `None` unless it is a metric batch.
+    /// Adds a batch that holds labels and returns its number. Returns `None` unless it is a metric
+    /// batch.
     pub(crate) fn add_label_batch(&mut self, batch: Arc<Batch>) -> Option<usize> {
-        let Batch::Metrics(_) = *batch else { return None };
-        let rows = self.label_batches.last().map_or(0, |last| last.rows() as u32);
-        self.firsts.push(self.firsts.last().map_or(0, |first| first + rows));
+        let Batch::Metrics(_) = *batch else {
+            return None;
+        };
+        let rows = self
+            .label_batches
+            .last()
+            .map_or(0, |last| last.rows() as u32);
+        self.firsts
+            .push(self.firsts.last().map_or(0, |first| first + rows));
         self.label_batches.push(batch);
         Some(self.label_batches.len() - 1)
     }
 
     /// Adds a row of `batch` as a sample whose labels are in row `told` of batch `label_batch`.
-    pub(crate) fn push(&mut self, (label_batch, told): (usize, usize), batch: &MetricBatch, row: usize) {
-        self.start.push(batch.start_time[row].wrapping_sub(self.label_batch(label_batch).start_time[told]));
+    pub(crate) fn push(
+        &mut self,
+        (label_batch, told): (usize, usize),
+        batch: &MetricBatch,
+        row: usize,
+    ) {
+        self.start.push(
+            batch.start_time[row].wrapping_sub(self.label_batch(label_batch).start_time[told]),
+        );
         self.told.push(self.firsts[label_batch] + told as u32);
         self.time.push(batch.time[row]);
         self.value.push(batch.value[row]);

@@ -1,4 +1,5 @@
-//! The HTTP client for targets, discovery services and receivers. It applies the configured credentials, TLS and proxy.
+//! The HTTP client for targets, discovery services and receivers. It applies the configured
+//! credentials, TLS and proxy.
 
 use std::path::Path;
 use std::time::Duration;
@@ -11,7 +12,8 @@ use parking_lot::Mutex;
 use crate::HttpOptions;
 use crate::tls;
 
-/// How long an idle connection stays open. This is longer than most scrape intervals, so that scrapes can reuse it.
+/// How long an idle connection stays open. This is longer than most scrape intervals, so that
+/// scrapes can reuse it.
 const IDLE: Duration = Duration::from_secs(300);
 /// How often the TLS files are checked for changes.
 const LOOK: Duration = Duration::from_secs(30);
@@ -36,11 +38,18 @@ struct Built {
 impl Client {
     /// Creates a client. Certificate and credential files are not read until a request needs them.
     pub fn new(options: HttpOptions) -> Self {
-        Client { options, built: Mutex::new(None) }
+        Client {
+            options,
+            built: Mutex::new(None),
+        }
     }
 
     /// Sends a GET request. The caller reads the response body.
-    pub async fn get(&self, url: &str, headers: &[(&str, &str)]) -> Result<reqwest::Response, String> {
+    pub async fn get(
+        &self,
+        url: &str,
+        headers: &[(&str, &str)],
+    ) -> Result<reqwest::Response, String> {
         let mut request = self.request(http::Method::GET, url).await?;
         for (name, value) in headers {
             request = request.header(*name, *value);
@@ -49,8 +58,16 @@ impl Client {
     }
 
     /// Builds a request with the configured credentials and headers.
-    pub async fn request(&self, method: http::Method, url: &str) -> Result<reqwest::RequestBuilder, String> {
-        let mut request = self.client().await?.request(method, url).header(header::USER_AGENT, USER_AGENT);
+    pub async fn request(
+        &self,
+        method: http::Method,
+        url: &str,
+    ) -> Result<reqwest::RequestBuilder, String> {
+        let mut request = self
+            .client()
+            .await?
+            .request(method, url)
+            .header(header::USER_AGENT, USER_AGENT);
         for (name, value) in self.own_headers().await? {
             request = request.header(name, value);
         }
@@ -64,7 +81,9 @@ impl Client {
             return Ok(built.client.clone());
         }
         let options = self.options.tls_config.clone();
-        let files = seam::blocking(move || tls::Files::read(&options)).await.ok_or("the process stops")??;
+        let files = seam::blocking(move || tls::Files::read(&options))
+            .await
+            .ok_or("the process stops")??;
         let looked = seam::now();
         let mut built = self.built.lock();
         // If another request built the client first, reuse it and its connections.
@@ -73,7 +92,11 @@ impl Client {
             return Ok(built.client.clone());
         }
         let client = self.build(&files)?;
-        *built = Some(Built { client: client.clone(), files, looked });
+        *built = Some(Built {
+            client: client.clone(),
+            files,
+            looked,
+        });
         Ok(client)
     }
 
@@ -84,14 +107,21 @@ impl Client {
             false => reqwest::redirect::Policy::none(),
         };
         let mut builder = reqwest::Client::builder()
-            .use_preconfigured_tls(tls::config(&options.tls_config, files, options.enable_http2)?)
+            .use_preconfigured_tls(tls::config(
+                &options.tls_config,
+                files,
+                options.enable_http2,
+            )?)
             .redirect(redirects)
             .pool_idle_timeout(IDLE)
             .pool_max_idle_per_host(1)
             .tcp_nodelay(true);
         if let Some(url) = &options.proxy_url {
             let proxy = reqwest::Proxy::all(url).map_err(|error| format!("proxy_url: {error}"))?;
-            let direct = options.no_proxy.as_deref().and_then(reqwest::NoProxy::from_string);
+            let direct = options
+                .no_proxy
+                .as_deref()
+                .and_then(reqwest::NoProxy::from_string);
             builder = builder.proxy(proxy.no_proxy(direct));
         } else if !options.proxy_from_environment {
             builder = builder.no_proxy();
@@ -99,15 +129,21 @@ impl Client {
         builder.build().map_err(|error| describe(&error))
     }
 
-    /// Returns the `Authorization` header, if credentials are configured, and the headers from `http_headers`.
+    /// Returns the `Authorization` header, if credentials are configured, and the headers from
+    /// `http_headers`.
     async fn own_headers(&self) -> Result<Vec<(HeaderName, HeaderValue)>, String> {
         let mut headers = Vec::new();
         if let Some(authorization) = self.authorization().await? {
             headers.push((header::AUTHORIZATION, secret(&authorization)?));
         }
         for (name, values) in &self.options.http_headers {
-            let name = HeaderName::try_from(name).map_err(|_| format!("http_headers: {name:?} is no header's name"))?;
-            for value in values.values.iter().chain(values.secrets.iter().map(|secret| &secret.0)) {
+            let name = HeaderName::try_from(name)
+                .map_err(|_| format!("http_headers: {name:?} is no header's name"))?;
+            for value in values
+                .values
+                .iter()
+                .chain(values.secrets.iter().map(|secret| &secret.0))
+            {
                 headers.push((name.clone(), secret(&value.0)?));
             }
             for file in &values.files {
@@ -129,13 +165,22 @@ impl Client {
                 None => auth.password.0.0.clone(),
             };
             use base64::Engine as _;
-            let encoded = base64::engine::general_purpose::STANDARD.encode(format!("{user}:{password}"));
+            let encoded =
+                base64::engine::general_purpose::STANDARD.encode(format!("{user}:{password}"));
             return Ok(Some(format!("Basic {encoded}")));
         }
-        let (scheme, given, file) = match (&options.authorization, &options.bearer_token, &options.bearer_token_file) {
+        let (scheme, given, file) = match (
+            &options.authorization,
+            &options.bearer_token,
+            &options.bearer_token_file,
+        ) {
             (Some(authorization), _, _) => {
                 let scheme = authorization.scheme.as_deref().unwrap_or("Bearer");
-                (scheme, &authorization.credentials, authorization.credentials_file.as_deref())
+                (
+                    scheme,
+                    &authorization.credentials,
+                    authorization.credentials_file.as_deref(),
+                )
             }
             (None, Some(token), _) => ("Bearer", token, None),
             (None, None, Some(file)) => ("Bearer", &crate::Secret::NONE, Some(file.as_path())),
@@ -145,7 +190,11 @@ impl Client {
             Some(file) => text(file).await?,
             None => given.0.0.clone(),
         };
-        Ok(Some(if credentials.is_empty() { scheme.to_owned() } else { format!("{scheme} {credentials}") }))
+        Ok(Some(if credentials.is_empty() {
+            scheme.to_owned()
+        } else {
+            format!("{scheme} {credentials}")
+        }))
     }
 }
 
@@ -175,12 +224,19 @@ pub fn describe(error: &reqwest::Error) -> String {
         }
         cause = error.source();
     }
-    if said.is_empty() { error.to_string() } else { said }
+    if said.is_empty() {
+        error.to_string()
+    } else {
+        said
+    }
 }
 
 async fn text(file: &Path) -> Result<String, String> {
-    let text = tokio::fs::read(file).await.and_then(|bytes| crate::file::decode(&bytes).map_err(std::io::Error::other));
-    text.map(|text| text.trim().to_owned()).map_err(|error| format!("{}: {error}", file.display()))
+    let text = tokio::fs::read(file)
+        .await
+        .and_then(|bytes| crate::file::decode(&bytes).map_err(std::io::Error::other));
+    text.map(|text| text.trim().to_owned())
+        .map_err(|error| format!("{}: {error}", file.display()))
 }
 
 fn secret(text: &str) -> Result<HeaderValue, String> {

@@ -19,10 +19,14 @@ pub fn decode(bytes: &[u8]) -> Result<String, String> {
         }
         [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
         [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => str::from_utf8(rest).map(str::to_owned).map_err(|error| {
-            let line = rest[..error.valid_up_to()].split(|byte| *byte == b'\n').count();
-            format!("line {line} is not UTF-8: save the file as UTF-8")
-        }),
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => {
+            str::from_utf8(rest).map(str::to_owned).map_err(|error| {
+                let line = rest[..error.valid_up_to()]
+                    .split(|byte| *byte == b'\n')
+                    .count();
+                format!("line {line} is not UTF-8: save the file as UTF-8")
+            })
+        }
     }
 }
 
@@ -49,13 +53,38 @@ mod tests {
         let units = || "\u{feff}a: 봉화".encode_utf16();
         let little: Vec<u8> = units().flat_map(u16::to_le_bytes).collect();
         let big: Vec<u8> = units().flat_map(u16::to_be_bytes).collect();
-        for bytes in [&little, &big, "\u{feff}a: 봉화".as_bytes(), "a: 봉화".as_bytes()] {
+        for bytes in [
+            &little,
+            &big,
+            "\u{feff}a: 봉화".as_bytes(),
+            "a: 봉화".as_bytes(),
+        ] {
             assert_eq!(decode(bytes).unwrap(), "a: 봉화");
         }
-        assert!(decode(b"a: 1\nb: \xe9").unwrap_err().starts_with("line 2 is not UTF-8"));
-        assert!(crate::yaml("a:\u{a0}1\nb: 1").unwrap_err().contains("line 1 has a no-break space"));
-        assert!(crate::yaml("```yaml\na: 1\n```").unwrap_err().contains("line 1 is a Markdown fence"));
-        assert!(crate::yaml("a:\n\tb: 1").unwrap_err().contains("line 2 is indented with a tab"));
-        assert!(crate::yaml("a:\n\u{a0}\u{a0}b: 1").unwrap_err().contains("line 2 is indented with a no-break space"));
+        assert!(
+            decode(b"a: 1\nb: \xe9")
+                .unwrap_err()
+                .starts_with("line 2 is not UTF-8")
+        );
+        assert!(
+            crate::yaml("a:\u{a0}1\nb: 1")
+                .unwrap_err()
+                .contains("line 1 has a no-break space")
+        );
+        assert!(
+            crate::yaml("```yaml\na: 1\n```")
+                .unwrap_err()
+                .contains("line 1 is a Markdown fence")
+        );
+        assert!(
+            crate::yaml("a:\n\tb: 1")
+                .unwrap_err()
+                .contains("line 2 is indented with a tab")
+        );
+        assert!(
+            crate::yaml("a:\n\u{a0}\u{a0}b: 1")
+                .unwrap_err()
+                .contains("line 2 is indented with a no-break space")
+        );
     }
 }

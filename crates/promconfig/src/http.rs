@@ -10,7 +10,8 @@ use serde_yaml_ng::Value;
 use crate::read;
 use crate::values::{Text, flag};
 
-/// The YAML keys of [`HttpOptions`]. They appear directly in the section of a scrape job or a service discovery.
+/// The YAML keys of [`HttpOptions`]. They appear directly in the section of a scrape job or a
+/// service discovery.
 pub const KEYS: &[&str] = &[
     "basic_auth",
     "authorization",
@@ -121,8 +122,9 @@ pub struct TlsOptions {
     pub key: Option<Secret>,
     /// A file with the client's private key.
     pub key_file: Option<PathBuf>,
-    /// The name that the server's certificate must contain. The default is the URL's host. SNI always sends the URL's
-    /// host, so a server that selects certificates by SNI must be called by the right name.
+    /// The name that the server's certificate must contain. The default is the URL's host. SNI
+    /// always sends the URL's host, so a server that selects certificates by SNI must be called by
+    /// the right name.
     pub server_name: Option<String>,
     /// Whether to accept the server's certificate without verifying it.
     #[serde(deserialize_with = "flag")]
@@ -179,18 +181,21 @@ impl Default for HttpOptions {
 }
 
 impl TlsOptions {
-    /// Returns true if no certificate or key is given as a file path, so the client has no TLS files to read.
+    /// Returns true if no certificate or key is given as a file path, so the client has no TLS
+    /// files to read.
     pub(crate) fn is_inline(&self) -> bool {
         self.ca_file.is_none() && self.cert_file.is_none() && self.key_file.is_none()
     }
 }
 
 impl HttpOptions {
-    /// Removes the HTTP options from a YAML section and parses them. File paths in the options are relative to `dir`,
-    /// the directory of the configuration file.
+    /// Removes the HTTP options from a YAML section and parses them. File paths in the options are
+    /// relative to `dir`, the directory of the configuration file.
     pub fn take(section: &mut Value, path: &str, dir: &Path) -> Result<Self, String> {
         let mut options: HttpOptions = read::read(read::take(section, KEYS), path)?;
-        options.check().map_err(|(key, message)| format!("`{}`: {message}", read::join(path, key)))?;
+        options
+            .check()
+            .map_err(|(key, message)| format!("`{}`: {message}", read::join(path, key)))?;
         options.resolve(dir);
         Ok(options)
     }
@@ -202,7 +207,10 @@ impl HttpOptions {
             return Err(("oauth2", message.into()));
         }
         if self.proxy_connect_header.is_some() {
-            return Err(("proxy_connect_header", "headers towards a proxy are not supported: leave it out".into()));
+            return Err((
+                "proxy_connect_header",
+                "headers towards a proxy are not supported: leave it out".into(),
+            ));
         }
         let ways = [
             self.basic_auth.is_some(),
@@ -216,17 +224,31 @@ impl HttpOptions {
         }
         if let Some(auth) = &self.basic_auth {
             if !auth.username.0.is_empty() && auth.username_file.is_some() {
-                return Err(("basic_auth.username_file", "username is given too: leave one out".into()));
+                return Err((
+                    "basic_auth.username_file",
+                    "username is given too: leave one out".into(),
+                ));
             }
             if !auth.password.0.0.is_empty() && auth.password_file.is_some() {
-                return Err(("basic_auth.password_file", "password is given too: leave one out".into()));
+                return Err((
+                    "basic_auth.password_file",
+                    "password is given too: leave one out".into(),
+                ));
             }
         }
         if let Some(authorization) = &self.authorization {
-            if !authorization.credentials.0.0.is_empty() && authorization.credentials_file.is_some() {
-                return Err(("authorization.credentials_file", "credentials are given too: leave one out".into()));
+            if !authorization.credentials.0.0.is_empty() && authorization.credentials_file.is_some()
+            {
+                return Err((
+                    "authorization.credentials_file",
+                    "credentials are given too: leave one out".into(),
+                ));
             }
-            if authorization.scheme.as_deref().is_some_and(|scheme| scheme.eq_ignore_ascii_case("basic")) {
+            if authorization
+                .scheme
+                .as_deref()
+                .is_some_and(|scheme| scheme.eq_ignore_ascii_case("basic"))
+            {
                 return Err(("authorization.type", "it is Basic: use basic_auth".into()));
             }
         }
@@ -236,40 +258,74 @@ impl HttpOptions {
     fn check_tls(&self) -> Result<(), (&'static str, String)> {
         let tls = &self.tls_config;
         for (key, both) in [
-            ("tls_config.ca_file", tls.ca.is_some() && tls.ca_file.is_some()),
-            ("tls_config.cert_file", tls.cert.is_some() && tls.cert_file.is_some()),
-            ("tls_config.key_file", tls.key.is_some() && tls.key_file.is_some()),
+            (
+                "tls_config.ca_file",
+                tls.ca.is_some() && tls.ca_file.is_some(),
+            ),
+            (
+                "tls_config.cert_file",
+                tls.cert.is_some() && tls.cert_file.is_some(),
+            ),
+            (
+                "tls_config.key_file",
+                tls.key.is_some() && tls.key_file.is_some(),
+            ),
         ] {
             if both {
                 return Err((key, "it is given inline too: leave one out".into()));
             }
         }
-        let (cert, key) = (tls.cert.is_some() || tls.cert_file.is_some(), tls.key.is_some() || tls.key_file.is_some());
+        let (cert, key) = (
+            tls.cert.is_some() || tls.cert_file.is_some(),
+            tls.key.is_some() || tls.key_file.is_some(),
+        );
         if cert != key {
-            return Err(("tls_config", "a certificate needs its key, and a key its certificate: give both".into()));
+            return Err((
+                "tls_config",
+                "a certificate needs its key, and a key its certificate: give both".into(),
+            ));
         }
-        if tls.min_version.zip(tls.max_version).is_some_and(|(min, max)| min > max) {
+        if tls
+            .min_version
+            .zip(tls.max_version)
+            .is_some_and(|(min, max)| min > max)
+        {
             return Err(("tls_config.min_version", "it is above max_version".into()));
         }
-        if let Some(url) = self.proxy_url.as_ref().filter(|url| url::Url::parse(url).is_err()) {
+        if let Some(url) = self
+            .proxy_url
+            .as_ref()
+            .filter(|url| url::Url::parse(url).is_err())
+        {
             return Err(("proxy_url", format!("{url:?} is no URL")));
         }
         if self.proxy_from_environment && (self.proxy_url.is_some() || self.no_proxy.is_some()) {
-            return Err(("proxy_from_environment", "proxy_url or no_proxy is given too: leave one out".into()));
+            return Err((
+                "proxy_from_environment",
+                "proxy_url or no_proxy is given too: leave one out".into(),
+            ));
         }
         Ok(())
     }
 
     fn resolve(&mut self, dir: &Path) {
         let tls = &mut self.tls_config;
-        let mut files = vec![&mut self.bearer_token_file, &mut tls.ca_file, &mut tls.cert_file, &mut tls.key_file];
+        let mut files = vec![
+            &mut self.bearer_token_file,
+            &mut tls.ca_file,
+            &mut tls.cert_file,
+            &mut tls.key_file,
+        ];
         if let Some(auth) = &mut self.basic_auth {
             files.extend([&mut auth.username_file, &mut auth.password_file]);
         }
         if let Some(authorization) = &mut self.authorization {
             files.push(&mut authorization.credentials_file);
         }
-        let headers = self.http_headers.values_mut().flat_map(|header| &mut header.files);
+        let headers = self
+            .http_headers
+            .values_mut()
+            .flat_map(|header| &mut header.files);
         for file in files.into_iter().flatten().chain(headers) {
             *file = dir.join(&*file);
         }

@@ -1,5 +1,6 @@
-//! Reads the parts that Prometheus and Alertmanager configuration files share: YAML, value types such as durations, and
-//! `http_config` with its HTTP client. The parsers of scrape jobs, rules and receivers use this crate.
+//! Reads the parts that Prometheus and Alertmanager configuration files share: YAML, value types
+//! such as durations, and `http_config` with its HTTP client. The parsers of scrape jobs, rules and
+//! receivers use this crate.
 
 pub mod client;
 pub mod file;

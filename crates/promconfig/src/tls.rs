@@ -1,7 +1,8 @@
 //! Builds a client's TLS settings from the configuration.
 //!
-//! The server's certificate must match `server_name`, but SNI still carries the URL's host. The reason is that the HTTP
-//! client takes SNI from the URL, and all targets of a scrape job share one client.
+//! The server's certificate must match `server_name`, but SNI still carries the URL's host. The
+//! reason is that the HTTP client takes SNI from the URL, and all targets of a scrape job share one
+//! client.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -33,44 +34,62 @@ impl Files {
     pub fn read(options: &TlsOptions) -> Result<Self, String> {
         let read = |given: Option<&Text>, file: &Option<PathBuf>| match (given, file) {
             (Some(text), _) => Ok(Some(text.0.clone().into_bytes())),
-            (None, Some(file)) => {
-                std::fs::read(file).map(Some).map_err(|e| format!("tls_config: {}: {e}", file.display()))
-            }
+            (None, Some(file)) => std::fs::read(file)
+                .map(Some)
+                .map_err(|e| format!("tls_config: {}: {e}", file.display())),
             (None, None) => Ok(None),
         };
         Ok(Files {
             ca: read(options.ca.as_ref(), &options.ca_file)?,
             cert: read(options.cert.as_ref(), &options.cert_file)?,
-            key: read(options.key.as_ref().map(|secret| &secret.0), &options.key_file)?,
+            key: read(
+                options.key.as_ref().map(|secret| &secret.0),
+                &options.key_file,
+            )?,
         })
     }
 }
 
 /// Builds the TLS configuration of a client.
-pub(crate) fn config(options: &TlsOptions, files: &Files, http2: bool) -> Result<ClientConfig, String> {
+pub(crate) fn config(
+    options: &TlsOptions,
+    files: &Files,
+    http2: bool,
+) -> Result<ClientConfig, String> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let versions: Vec<&'static rustls::SupportedProtocolVersion> =
-        [(TlsVersion::TLS12, &rustls::version::TLS12), (TlsVersion::TLS13, &rustls::version::TLS13)]
-            .into_iter()
-            .filter(|(version, _)| options.min_version.is_none_or(|min| *version >= min))
-            .filter(|(version, _)| options.max_version.is_none_or(|max| *version <= max))
-            .map(|(_, version)| version)
-            .collect();
+    let versions: Vec<&'static rustls::SupportedProtocolVersion> = [
+        (TlsVersion::TLS12, &rustls::version::TLS12),
+        (TlsVersion::TLS13, &rustls::version::TLS13),
+    ]
+    .into_iter()
+    .filter(|(version, _)| options.min_version.is_none_or(|min| *version >= min))
+    .filter(|(version, _)| options.max_version.is_none_or(|max| *version <= max))
+    .map(|(_, version)| version)
+    .collect();
     let builder = ClientConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&versions)
-        .map_err(|error| format!("tls_config: TLS 1.2 and 1.3 are spoken, and neither is allowed: {error}"))?;
+        .map_err(|error| {
+            format!("tls_config: TLS 1.2 and 1.3 are spoken, and neither is allowed: {error}")
+        })?;
     let verifier = verifier(options, files, provider)?;
-    let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
+    let builder = builder
+        .dangerous()
+        .with_custom_certificate_verifier(verifier);
     let mut config = match (&files.cert, &files.key) {
         (Some(cert), Some(key)) => {
-            let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| format!("tls_config.key: {error}"))?;
+            let key = PrivateKeyDer::from_pem_slice(key)
+                .map_err(|error| format!("tls_config.key: {error}"))?;
             builder
                 .with_client_auth_cert(certificates(cert, "cert")?, key)
                 .map_err(|e| format!("tls_config.cert: {e}"))?
         }
         _ => builder.with_no_client_auth(),
     };
-    let protocols: &[&[u8]] = if http2 { &[b"h2", b"http/1.1"] } else { &[b"http/1.1"] };
+    let protocols: &[&[u8]] = if http2 {
+        &[b"h2", b"http/1.1"]
+    } else {
+        &[b"http/1.1"]
+    };
     config.alpn_protocols = protocols.iter().map(|name| name.to_vec()).collect();
     Ok(config)
 }
@@ -78,7 +97,9 @@ pub(crate) fn config(options: &TlsOptions, files: &Files, http2: bool) -> Result
 fn certificates(pem: &[u8], key: &str) -> Result<Vec<CertificateDer<'static>>, String> {
     let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
     match all {
-        Ok(all) if all.is_empty() => Err(format!("tls_config.{key}: it holds no certificate in PEM")),
+        Ok(all) if all.is_empty() => {
+            Err(format!("tls_config.{key}: it holds no certificate in PEM"))
+        }
         Ok(all) => Ok(all),
         Err(error) => Err(format!("tls_config.{key}: {error}")),
     }
@@ -96,21 +117,26 @@ fn verifier(
     match &files.ca {
         Some(ca) => {
             for certificate in certificates(ca, "ca")? {
-                roots.add(certificate).map_err(|error| format!("tls_config.ca: {error}"))?;
+                roots
+                    .add(certificate)
+                    .map_err(|error| format!("tls_config.ca: {error}"))?;
             }
         }
         None => {
-            // Skip system certificates that cannot be parsed, because some may be of an unsupported kind.
+            // Skip system certificates that cannot be parsed, because some may be of an unsupported
+            // kind.
             roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
         }
     }
     if roots.is_empty() {
-        // Reject all certificates instead of failing here: a machine without CA certificates must still be able to call
-        // plain HTTP targets.
+        // Reject all certificates instead of failing here: a machine without CA certificates must
+        // still be able to call plain HTTP targets.
         return Ok(Arc::new(Nobody { provider }));
     }
     let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider);
-    let verifier = verifier.build().map_err(|error| format!("tls_config: {error}"))?;
+    let verifier = verifier
+        .build()
+        .map_err(|error| format!("tls_config: {error}"))?;
     match &options.server_name {
         None => Ok(verifier),
         Some(name) => {
@@ -149,7 +175,8 @@ impl ServerCertVerifier for Named {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        self.verifier.verify_server_cert(end_entity, intermediates, &self.name, ocsp, now)
+        self.verifier
+            .verify_server_cert(end_entity, intermediates, &self.name, ocsp, now)
     }
 
     fn verify_tls12_signature(
@@ -158,7 +185,8 @@ impl ServerCertVerifier for Named {
         cert: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.verifier.verify_tls12_signature(message, cert, signature)
+        self.verifier
+            .verify_tls12_signature(message, cert, signature)
     }
 
     fn verify_tls13_signature(
@@ -167,7 +195,8 @@ impl ServerCertVerifier for Named {
         cert: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.verifier.verify_tls13_signature(message, cert, signature)
+        self.verifier
+            .verify_tls13_signature(message, cert, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -175,7 +204,8 @@ impl ServerCertVerifier for Named {
     }
 }
 
-/// Implements a certificate verifier that needs no CA certificates and returns `$verdict` for every certificate.
+/// Implements a certificate verifier that needs no CA certificates and returns `$verdict` for every
+/// certificate.
 macro_rules! signatures {
     ($verifier:ty, $verdict:expr) => {
         impl ServerCertVerifier for $verifier {
@@ -211,7 +241,9 @@ macro_rules! signatures {
             }
 
             fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-                self.provider.signature_verification_algorithms.supported_schemes()
+                self.provider
+                    .signature_verification_algorithms
+                    .supported_schemes()
             }
         }
     };

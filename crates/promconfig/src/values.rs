@@ -1,4 +1,5 @@
-//! The value types of Prometheus' configuration: durations, sizes, and strings that may look like numbers.
+//! The value types of Prometheus' configuration: durations, sizes, and strings that may look like
+//! numbers.
 
 use std::fmt;
 use std::time::Duration;
@@ -41,14 +42,16 @@ pub struct Span(pub Duration);
 pub struct Size(pub u64);
 
 impl Span {
-    /// Returns the duration in milliseconds, capped at 1,000 years so that adding it to a timestamp cannot overflow.
+    /// Returns the duration in milliseconds, capped at 1,000 years so that adding it to a timestamp
+    /// cannot overflow.
     pub fn millis(self) -> i64 {
         self.0.as_millis().min(1000 * 365 * 86_400_000) as i64
     }
 
     /// Parses a duration. Units come from the largest to the smallest, each at most once.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let wrong = || format!("{text:?} is no length of time: write for example 30s, 1m30s or 500ms");
+        let wrong =
+            || format!("{text:?} is no length of time: write for example 30s, 1m30s or 500ms");
         if text == "0" {
             return Ok(Span(Duration::ZERO));
         }
@@ -58,12 +61,22 @@ impl Span {
             let number: u64 = rest[..digits].parse().map_err(|_| wrong())?;
             rest = &rest[digits..];
             let letters = rest.bytes().take_while(u8::is_ascii_alphabetic).count();
-            let at = units.iter().position(|(unit, _)| *unit == &rest[..letters]).ok_or_else(wrong)?;
-            millis = number.checked_mul(units[at].1).and_then(|n| n.checked_add(millis)).ok_or_else(wrong)?;
+            let at = units
+                .iter()
+                .position(|(unit, _)| *unit == &rest[..letters])
+                .ok_or_else(wrong)?;
+            millis = number
+                .checked_mul(units[at].1)
+                .and_then(|n| n.checked_add(millis))
+                .ok_or_else(wrong)?;
             units = &units[at + 1..];
             rest = &rest[letters..];
         }
-        if text.is_empty() { Err(wrong()) } else { Ok(Span(Duration::from_millis(millis))) }
+        if text.is_empty() {
+            Err(wrong())
+        } else {
+            Ok(Span(Duration::from_millis(millis)))
+        }
     }
 }
 
@@ -89,13 +102,20 @@ impl fmt::Display for Span {
 
 impl Size {
     fn parse(text: &str) -> Result<Self, String> {
-        let wrong = || format!("{text:?} is no size: write a number of bytes, or one with KB, MB or GB");
+        let wrong =
+            || format!("{text:?} is no size: write a number of bytes, or one with KB, MB or GB");
         let digits = text.bytes().take_while(u8::is_ascii_digit).count();
         let number: u64 = text[..digits].parse().map_err(|_| wrong())?;
         let unit = text[digits..].trim().to_ascii_uppercase();
         let scale = match unit.as_str() {
             "" => 1,
-            unit => SIZES.iter().find(|(name, _)| *name == unit).ok_or_else(wrong)?.1,
+            unit => {
+                SIZES
+                    .iter()
+                    .find(|(name, _)| *name == unit)
+                    .ok_or_else(wrong)?
+                    .1
+            }
         };
         number.checked_mul(scale).map(Size).ok_or_else(wrong)
     }
@@ -128,7 +148,9 @@ impl Visitor<'_> for TextVisitor {
 
     // Only JSON input can contain a float, because our YAML parser keeps numbers as strings.
     fn visit_f64<E: serde::de::Error>(self, value: f64) -> Result<Text, E> {
-        Err(E::custom(format!("{value} is a number, which may be written in several ways: put it in quotes")))
+        Err(E::custom(format!(
+            "{value} is a number, which may be written in several ways: put it in quotes"
+        )))
     }
 
     fn visit_unit<E>(self) -> Result<Text, E> {
@@ -175,7 +197,9 @@ pub fn flag<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error
     } else if ["false", "no", "n", "off"].into_iter().any(spelled) {
         Ok(false)
     } else {
-        Err(D::Error::custom(format!("{text:?} is neither true nor false")))
+        Err(D::Error::custom(format!(
+            "{text:?} is neither true nor false"
+        )))
     }
 }
 
@@ -194,7 +218,8 @@ pub fn some_number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<
         Some(("0b", digits)) => u64::from_str_radix(digits, 2),
         _ => plain.parse(),
     };
-    read.map(Some).map_err(|_| D::Error::custom(format!("{text:?} is no whole number that is not negative")))
+    read.map(Some)
+        .map_err(|_| D::Error::custom(format!("{text:?} is no whole number that is not negative")))
 }
 
 #[cfg(test)]
@@ -203,20 +228,46 @@ mod tests {
 
     #[test]
     fn times_read_back() {
-        for (text, millis) in [("0s", 0), ("15s", 15_000), ("1m30s", 90_000), ("2h", 7_200_000), ("1d12h", 129_600_000)]
-        {
-            assert_eq!(Span::parse(text), Ok(Span(Duration::from_millis(millis))), "{text}");
+        for (text, millis) in [
+            ("0s", 0),
+            ("15s", 15_000),
+            ("1m30s", 90_000),
+            ("2h", 7_200_000),
+            ("1d12h", 129_600_000),
+        ] {
+            assert_eq!(
+                Span::parse(text),
+                Ok(Span(Duration::from_millis(millis))),
+                "{text}"
+            );
             assert_eq!(Span(Duration::from_millis(millis)).to_string(), text);
         }
         assert_eq!(Span::parse("0"), Ok(Span(Duration::ZERO)));
-        for text in ["", "5", "s", "1s1m", "1s1s", "1.5s", "-1s", "1 s", "99999999999999y", "é"] {
+        for text in [
+            "",
+            "5",
+            "s",
+            "1s1m",
+            "1s1s",
+            "1.5s",
+            "-1s",
+            "1 s",
+            "99999999999999y",
+            "é",
+        ] {
             assert!(Span::parse(text).is_err(), "{text}");
         }
     }
 
     #[test]
     fn sizes() {
-        for (text, bytes) in [("0", 0), ("100", 100), ("15MB", 15 << 20), ("1GiB", 1 << 30), ("2 KB", 2048)] {
+        for (text, bytes) in [
+            ("0", 0),
+            ("100", 100),
+            ("15MB", 15 << 20),
+            ("1GiB", 1 << 30),
+            ("2 KB", 2048),
+        ] {
             assert_eq!(Size::parse(text), Ok(Size(bytes)), "{text}");
         }
         for text in ["", "MB", "1.5MB", "5 apples"] {

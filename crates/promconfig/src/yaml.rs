@@ -1,9 +1,11 @@
-//! Parses YAML with every scalar kept as written, so a label `1.10`, `0x10` or `True` keeps its value. Fields that need
-//! a number or a boolean parse the text themselves.
+//! Parses YAML with every scalar kept as written, so a label `1.10`, `0x10` or `True` keeps its
+//! value. Fields that need a number or a boolean parse the text themselves.
 
 use std::fmt;
 
-use serde::de::{DeserializeSeed, Deserializer, EnumAccess, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde::de::{
+    DeserializeSeed, Deserializer, EnumAccess, Error, IgnoredAny, MapAccess, SeqAccess, Visitor,
+};
 use serde::{Deserialize, de};
 use serde_yaml_ng::{Mapping, Value};
 
@@ -16,8 +18,9 @@ pub fn yaml(text: &str) -> Result<Value, String> {
 }
 
 fn read(text: &str) -> Result<Value, String> {
-    // Parse twice, because the YAML parser returns a scalar's original text only when asked for a string. The first
-    // pass finds out which values are scalars, and the second pass reads them as strings.
+    // Parse twice, because the YAML parser returns a scalar's original text only when asked for a
+    // string. The first pass finds out which values are scalars, and the second pass reads them as
+    // strings.
     let shape: Shape = serde_yaml_ng::from_str(text).map_err(|error| error.to_string())?;
     let read = shape.deserialize(serde_yaml_ng::Deserializer::from_str(text));
     let mut value = read.map_err(|error| error.to_string())?;
@@ -94,7 +97,8 @@ impl<'de> Visitor<'de> for Shapes {
     }
 }
 
-/// The second parsing pass: uses the structure found by the first pass to read each scalar as a string.
+/// The second parsing pass: uses the structure found by the first pass to read each scalar as a
+/// string.
 impl<'de> DeserializeSeed<'de> for Shape {
     type Value = Value;
 
@@ -129,10 +133,14 @@ impl<'de> Visitor<'de> for Texts {
     fn visit_map<A: MapAccess<'de>>(self, mut pairs: A) -> Result<Value, A::Error> {
         let mut values = Mapping::with_capacity(self.0.len());
         for shape in self.0 {
-            let Some(key) = pairs.next_key::<String>()? else { break };
+            let Some(key) = pairs.next_key::<String>()? else {
+                break;
+            };
             let value = pairs.next_value_seed(shape)?;
             if key.starts_with('\u{a0}') {
-                return Err(A::Error::custom(format!("the key {key:?} begins with a no-break space")));
+                return Err(A::Error::custom(format!(
+                    "the key {key:?} begins with a no-break space"
+                )));
             }
             if values.contains_key(&key) {
                 return Err(A::Error::custom(format!("the key {key:?} is there twice")));
@@ -149,30 +157,49 @@ mod tests {
 
     #[test]
     fn scalars_are_the_texts_that_they_were() {
-        let written =
-            ["1.10", "3.0", "3.00", "1e3", ".5", "7", "0x10", "0o17", "0b11", "+5", "-0", "True", "yes", "1_0"];
-        let big = ["12345678901234567890123", "-99999999999999999999", "99999999999999999999999999999999999999999"];
+        let written = [
+            "1.10", "3.0", "3.00", "1e3", ".5", "7", "0x10", "0o17", "0b11", "+5", "-0", "True",
+            "yes", "1_0",
+        ];
+        let big = [
+            "12345678901234567890123",
+            "-99999999999999999999",
+            "99999999999999999999999999999999999999999",
+        ];
         for text in written.into_iter().chain(big) {
-            let read = yaml(&format!("a: {text} # 9.9\nb: [{text}, '{text}', \"{text}\"]\n")).unwrap();
+            let read = yaml(&format!(
+                "a: {text} # 9.9\nb: [{text}, '{text}', \"{text}\"]\n"
+            ))
+            .unwrap();
             assert_eq!(read.get("a"), Some(&text.into()), "{text}");
-            assert_eq!(read.get("b"), Some(&Value::Sequence(vec![text.into(); 3])), "{text}");
+            assert_eq!(
+                read.get("b"),
+                Some(&Value::Sequence(vec![text.into(); 3])),
+                "{text}"
+            );
         }
     }
 
     #[test]
     fn the_rest_of_yaml_is_read_as_ever() {
-        let read = yaml("a: &x {b: 1, n: ~}\nc: {<<: *x, d: *x}\ne: |\n  1\n  2\nf:\n1: null\n").unwrap();
+        let read =
+            yaml("a: &x {b: 1, n: ~}\nc: {<<: *x, d: *x}\ne: |\n  1\n  2\nf:\n1: null\n").unwrap();
         let x: Value = serde_yaml_ng::from_str("{b: '1', n: ~}").unwrap();
         assert_eq!(read.get("a"), Some(&x));
         assert_eq!(read.get("c").and_then(|c| c.get("b")), Some(&"1".into()));
         assert_eq!(read.get("c").and_then(|c| c.get("d")), Some(&x));
         assert_eq!(read.get("e"), Some(&"1\n2\n".into()));
-        assert_eq!((read.get("f"), read.get("1")), (Some(&Value::Null), Some(&Value::Null)));
+        assert_eq!(
+            (read.get("f"), read.get("1")),
+            (Some(&Value::Null), Some(&Value::Null))
+        );
         assert_eq!(yaml(""), Ok(Value::Null));
         assert_eq!(yaml("5"), Ok("5".into()));
-        for (wrong, said) in
-            [("a: [", "at line"), ("a: 1\nb: 2\na: 3", "\"a\" is there twice"), ("a: 1\n---\nb: 2", "document")]
-        {
+        for (wrong, said) in [
+            ("a: [", "at line"),
+            ("a: 1\nb: 2\na: 3", "\"a\" is there twice"),
+            ("a: 1\n---\nb: 2", "document"),
+        ] {
             let error = yaml(wrong).unwrap_err();
             assert!(error.contains(said), "{wrong}: {error}");
         }

@@ -21,7 +21,11 @@ struct Data {
 fn data() -> Data {
     let label = |i: usize| {
         let (pod, bucket) = (format!("pod-{}", i / 20), i % 20);
-        let bound = if bucket == 19 { "+Inf".to_owned() } else { format!("{}", 0.001 * f64::powi(2.0, bucket as i32)) };
+        let bound = if bucket == 19 {
+            "+Inf".to_owned()
+        } else {
+            format!("{}", 0.001 * f64::powi(2.0, bucket as i32))
+        };
         let names = [
             ("__name__", "http_requests_bucket"),
             ("job", "api"),
@@ -35,7 +39,11 @@ fn data() -> Data {
         let mut total = 0.0;
         let mut value = |t: i64| {
             // The counter resets from time to time.
-            total = if (t as usize + i) % 97 == 96 { 0.0 } else { total + ((t as usize * 7 + i * 13) % 11) as f64 };
+            total = if (t as usize + i) % 97 == 96 {
+                0.0
+            } else {
+                total + ((t as usize * 7 + i * 13) % 11) as f64
+            };
             total
         };
         (0..SAMPLES).map(&mut value).collect()
@@ -54,7 +62,9 @@ fn run(data: &Data, text: &str) -> Result<usize, Error> {
     let evaluation = Evaluation::new(&query, Params::range(end - (STEPS - 1) * step, end, step))?;
     let mut folds = vec![];
     for i in 0..evaluation.selections().len() {
-        let Some(mut fold) = evaluation.fold(i) else { continue };
+        let Some(mut fold) = evaluation.fold(i) else {
+            continue;
+        };
         for (labels, values) in data.labels.iter().zip(&data.values) {
             fold.push(&Series::floats(labels, &data.times, values))?;
         }

@@ -1,15 +1,19 @@
-//! Parses the series notation of rule tests and PromQL tests: `metric{labels} 0+10x5 _ stale {{schema:0 sum:5}}`.
+//! Parses the series notation of rule tests and PromQL tests:
+//! `metric{labels} 0+10x5 _ stale {{schema:0 sum:5}}`.
 
 use std::sync::Arc;
 
-use bonghwa_timeseries::{CUSTOM_BUCKETS, Histogram, Labels, MatchOp, Point, ResetHint, STALE_BITS};
+use bonghwa_timeseries::{
+    CUSTOM_BUCKETS, Histogram, Labels, MatchOp, Point, ResetHint, STALE_BITS,
+};
 
 use crate::syntax::parse_matchers;
 
 /// The maximum number of values in one series.
 const MAX_VALUES: usize = 1_000_000;
 
-/// One sample of a series, or a gap. The flag says whether the text set a histogram's `counter_reset_hint`.
+/// One sample of a series, or a gap. The flag says whether the text set a histogram's
+/// `counter_reset_hint`.
 pub type Item = Option<(Point, bool)>;
 
 /// Parses a single number.
@@ -21,7 +25,10 @@ pub fn parse_number(text: &str) -> Option<f64> {
 /// Parses the labels and values of one series.
 pub fn parse_series(line: &str) -> Result<(Labels, Vec<Item>), String> {
     let end = metric_end(line);
-    Ok((parse_labels(line[..end].trim())?, parse_values(&line[end..])?))
+    Ok((
+        parse_labels(line[..end].trim())?,
+        parse_values(&line[end..])?,
+    ))
 }
 
 /// Parses values without labels.
@@ -50,9 +57,17 @@ fn metric_end(line: &str) -> usize {
                     return i + 1;
                 }
             }
-            (None, c) if c.is_whitespace() && depth == 0 && !line[i..].trim_start().starts_with('{') => return i,
+            (None, c)
+                if c.is_whitespace() && depth == 0 && !line[i..].trim_start().starts_with('{') =>
+            {
+                return i;
+            }
             // These braces start a histogram, not a label set.
-            (None, c) if c.is_whitespace() && depth == 0 && line[i..].trim_start().starts_with("{{") => return i,
+            (None, c)
+                if c.is_whitespace() && depth == 0 && line[i..].trim_start().starts_with("{{") =>
+            {
+                return i;
+            }
             _ => {}
         }
     }
@@ -65,7 +80,9 @@ pub fn parse_labels(metric: &str) -> Result<Labels, String> {
     if matchers.iter().any(|m| m.op != MatchOp::Equal) {
         return Err(format!("{metric:?} has conditions"));
     }
-    Ok(Labels::new(matchers.iter().map(|m| (m.name.as_str(), m.value.as_str()))))
+    Ok(Labels::new(
+        matchers.iter().map(|m| (m.name.as_str(), m.value.as_str())),
+    ))
 }
 
 /// Parses one item with its repetitions, and returns the remaining text.
@@ -99,9 +116,13 @@ fn item<'a>(text: &'a str, items: &mut Vec<Item>) -> Result<&'a str, String> {
 
 /// Parses a repetition such as `x5`.
 fn repeats<'a>(text: &'a str, before: &[Item]) -> Result<(Option<usize>, &'a str), String> {
-    let Some(rest) = text.strip_prefix('x') else { return Ok((None, text)) };
+    let Some(rest) = text.strip_prefix('x') else {
+        return Ok((None, text));
+    };
     let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
-    let times = rest[..digits].parse().map_err(|_| format!("no number of repetitions: {text:?}"))?;
+    let times = rest[..digits]
+        .parse()
+        .map_err(|_| format!("no number of repetitions: {text:?}"))?;
     if before.len().saturating_add(times) > MAX_VALUES {
         return Err(format!("a series has at most {MAX_VALUES} values"));
     }
@@ -112,13 +133,25 @@ fn repeats<'a>(text: &'a str, before: &[Item]) -> Result<(Option<usize>, &'a str
 fn number(text: &str) -> Option<(f64, &str)> {
     let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
     let sign = if text.starts_with('-') { -1.0 } else { 1.0 };
-    for (name, value) in [("infinity", f64::INFINITY), ("inf", f64::INFINITY), ("nan", f64::NAN)] {
-        if unsigned.get(..name.len()).is_some_and(|head| head.eq_ignore_ascii_case(name)) {
+    for (name, value) in [
+        ("infinity", f64::INFINITY),
+        ("inf", f64::INFINITY),
+        ("nan", f64::NAN),
+    ] {
+        if unsigned
+            .get(..name.len())
+            .is_some_and(|head| head.eq_ignore_ascii_case(name))
+        {
             return Some((sign * value, &unsigned[name.len()..]));
         }
     }
     let bytes = unsigned.as_bytes();
-    let run = |from: usize| from + bytes[from..].iter().take_while(|b| b.is_ascii_digit()).count();
+    let run = |from: usize| {
+        from + bytes[from..]
+            .iter()
+            .take_while(|b| b.is_ascii_digit())
+            .count()
+    };
     let mut end = run(0);
     if bytes.get(end) == Some(&b'.') {
         end = run(end + 1);
@@ -159,17 +192,24 @@ fn combine(a: &Histogram, b: &Histogram, sign: char) -> Histogram {
     sum.sum += sign * b.sum;
     sum.zero_count += sign * b.zero_count;
     let shift = (b.schema - a.schema).min(31);
-    for (into, from) in [(&mut sum.positive, &b.positive), (&mut sum.negative, &b.negative)] {
+    for (into, from) in [
+        (&mut sum.positive, &b.positive),
+        (&mut sum.negative, &b.negative),
+    ] {
         for (index, count) in from {
-            let index = if shift > 0 { ((index - 1) >> shift) + 1 } else { *index };
+            let index = if shift > 0 {
+                ((index - 1) >> shift) + 1
+            } else {
+                *index
+            };
             match into.binary_search_by_key(&index, |bucket| bucket.0) {
                 Ok(at) => into[at].1 += sign * count,
                 Err(at) => into.insert(at, (index, sign * count)),
             }
         }
     }
-    // Histograms are added with the same rule: if either one is a gauge, the result is a gauge. Otherwise, if their
-    // reset hints differ, the result's hint is unknown.
+    // Histograms are added with the same rule: if either one is a gauge, the result is a gauge.
+    // Otherwise, if their reset hints differ, the result's hint is unknown.
     sum.hint = match (a.hint, b.hint) {
         (x, y) if x == y => x,
         (ResetHint::Gauge, _) | (_, ResetHint::Gauge) => ResetHint::Gauge,
@@ -178,7 +218,8 @@ fn combine(a: &Histogram, b: &Histogram, sign: char) -> Histogram {
     sum
 }
 
-/// Parses `{{schema:0 count:4 buckets:[1 2 1]}}`. Also returns whether a hint was given, and the remaining text.
+/// Parses `{{schema:0 count:4 buckets:[1 2 1]}}`. Also returns whether a hint was given, and the
+/// remaining text.
 fn histogram(text: &str) -> Result<(Histogram, bool, &str), String> {
     let inner = text.strip_prefix("{{").and_then(|t| t.split_once("}}"));
     let (inner, rest) = inner.ok_or_else(|| format!("no histogram: {text:?}"))?;
@@ -187,15 +228,22 @@ fn histogram(text: &str) -> Result<(Histogram, bool, &str), String> {
     let (mut positive, mut negative) = (vec![], vec![]);
     let mut fields = inner.trim();
     while !fields.is_empty() {
-        let (key, after) = fields.split_once(':').ok_or_else(|| format!("no value: {fields:?}"))?;
+        let (key, after) = fields
+            .split_once(':')
+            .ok_or_else(|| format!("no value: {fields:?}"))?;
         let list = after.starts_with('[');
-        let end =
-            if list { after.find(']').map_or(after.len(), |i| i + 1) } else { after.find(' ').unwrap_or(after.len()) };
+        let end = if list {
+            after.find(']').map_or(after.len(), |i| i + 1)
+        } else {
+            after.find(' ').unwrap_or(after.len())
+        };
         let value = &after[..end];
         fields = after[end..].trim_start();
         let numbers = || -> Result<Vec<f64>, String> {
             let parts = value.trim_matches(['[', ']']).split_whitespace();
-            parts.map(|part| parse_number(part).ok_or_else(|| format!("no number: {part:?}"))).collect()
+            parts
+                .map(|part| parse_number(part).ok_or_else(|| format!("no number: {part:?}")))
+                .collect()
         };
         let one = || parse_number(value).ok_or_else(|| format!("no number: {value:?}"));
         match key.trim() {

@@ -19,7 +19,10 @@ const RANDOM_CASES: usize = 2_000;
 
 /// Runs a folder's scripts. Returns the number of cases and the failures.
 fn run(folder: &Path) -> (usize, Vec<String>) {
-    let mut files: Vec<PathBuf> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
+    let mut files: Vec<PathBuf> = std::fs::read_dir(folder)
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+        .collect();
     files.retain(|file| file.extension().is_some_and(|e| e == "test"));
     files.sort();
     let (mut cases, mut failures) = (0, vec![]);
@@ -46,7 +49,11 @@ fn run(folder: &Path) -> (usize, Vec<String>) {
             }
         }
     }
-    println!("{cases} cases of {} files, {} failed", files.len(), failures.len());
+    println!(
+        "{cases} cases of {} files, {} failed",
+        files.len(),
+        failures.len()
+    );
     (cases, failures)
 }
 
@@ -55,21 +62,41 @@ fn every_script_holds() {
     let own = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/corpus");
     let other = std::env::var_os("PROMQL_CORPUS").map(PathBuf::from);
     let (cases, failures) = run(other.as_ref().unwrap_or(&own));
-    assert!(failures.is_empty(), "{} of {cases} cases failed:\n{}", failures.len(), failures.join("\n"));
-    assert!(other.is_some() || cases >= CASES, "only {cases} cases of {CASES}");
+    assert!(
+        failures.is_empty(),
+        "{} of {cases} cases failed:\n{}",
+        failures.len(),
+        failures.join("\n")
+    );
+    assert!(
+        other.is_some() || cases >= CASES,
+        "only {cases} cases of {CASES}"
+    );
 }
 
 /// Checks random queries over realistic series against the reference evaluator in `tests/promql`.
 #[test]
 fn random_scripts_hold() {
-    let script = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/promql/random_corpus.py");
+    let script =
+        PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/promql/random_corpus.py");
     let folder = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("random_corpus");
     let mut python = Process::new("python3");
-    python.arg(script).args(["--seed", "1", "--queries", &RANDOM_CASES.to_string()]).arg(&folder);
+    python
+        .arg(script)
+        .args(["--seed", "1", "--queries", &RANDOM_CASES.to_string()])
+        .arg(&folder);
     // Python would leave its byte code in the source tree.
-    let status = python.env("PYTHONDONTWRITEBYTECODE", "1").status().expect("python3 of the path writes the cases");
+    let status = python
+        .env("PYTHONDONTWRITEBYTECODE", "1")
+        .status()
+        .expect("python3 of the path writes the cases");
     assert!(status.success(), "random_corpus.py: {status}");
     let (cases, failures) = run(&folder);
-    assert!(failures.is_empty(), "{} of {cases} cases failed:\n{}", failures.len(), failures.join("\n"));
+    assert!(
+        failures.is_empty(),
+        "{} of {cases} cases failed:\n{}",
+        failures.len(),
+        failures.join("\n")
+    );
     assert_eq!(cases, RANDOM_CASES);
 }

@@ -1,5 +1,5 @@
-//! Runs every test query in several parts, and compares the joined result with the normal one. Any query can be split
-//! by series. A query can be split by time only if its steps are independent.
+//! Runs every test query in several parts, and compares the joined result with the normal one. Any
+//! query can be split by series. A query can be split by time only if its steps are independent.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
@@ -36,8 +36,9 @@ fn each(mut check: impl FnMut(&Store, &Case) -> Vec<String>) -> Vec<String> {
                 Command::Load(loaded) => store.load(loaded),
                 Command::Eval(case) => {
                     let said = check(&store, &case).into_iter();
-                    failures
-                        .extend(said.map(|error| format!("{}:{}: {}: {error}", file.display(), case.line, case.query)));
+                    failures.extend(said.map(|error| {
+                        format!("{}:{}: {}: {error}", file.display(), case.line, case.query)
+                    }));
                 }
             }
         }
@@ -56,20 +57,38 @@ fn every_divisible_case_is_the_same_in_parts() {
         }
         cases += 1;
         let last = (params.end_ms - params.start_ms) / params.step_ms;
-        // Split the query's time range in three ways: at every step, in the middle, and after the first step.
-        let cuts = [(1..=last.min(20)).collect(), vec![last.div_euclid(2).max(1)], vec![1]];
-        cuts.iter().filter_map(|cuts| in_parts(store, &case.query, params.clone(), cuts).err()).collect()
+        // Split the query's time range in three ways: at every step, in the middle, and after the
+        // first step.
+        let cuts = [
+            (1..=last.min(20)).collect(),
+            vec![last.div_euclid(2).max(1)],
+            vec![1],
+        ];
+        cuts.iter()
+            .filter_map(|cuts| in_parts(store, &case.query, params.clone(), cuts).err())
+            .collect()
     });
     println!("{cases} cases in parts, {} failures", failures.len());
-    assert!(failures.is_empty(), "{}:\n{}", failures.len(), failures.join("\n"));
+    assert!(
+        failures.is_empty(),
+        "{}:\n{}",
+        failures.len(),
+        failures.join("\n")
+    );
     assert!(cases >= CASES, "only {cases} cases of {CASES}");
 }
 
 #[test]
 fn every_case_is_the_same_in_shares_of_the_series() {
     let failures = each(|store, case| {
-        let at_once = [Params::instant(case.start), range(case)].map(|params| in_shares(store, &case.query, params));
+        let at_once = [Params::instant(case.start), range(case)]
+            .map(|params| in_shares(store, &case.query, params));
         at_once.into_iter().filter_map(Result::err).collect()
     });
-    assert!(failures.is_empty(), "{}:\n{}", failures.len(), failures.join("\n"));
+    assert!(
+        failures.is_empty(),
+        "{}:\n{}",
+        failures.len(),
+        failures.join("\n")
+    );
 }

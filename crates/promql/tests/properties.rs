@@ -1,4 +1,5 @@
-//! Property tests on random queries: a printed query parses back to the same tree, and nothing panics.
+//! Property tests on random queries: a printed query parses back to the same tree, and nothing
+//! panics.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
@@ -12,27 +13,59 @@ use script::check::{evaluate, in_parts, in_shares};
 use script::{Command, Store, parse};
 
 fn name() -> impl Strategy<Value = String> {
-    prop_oneof![Just("a".to_owned()), Just("h".to_owned()), Just("b_bucket".to_owned()), Just("sum".to_owned())]
+    prop_oneof![
+        Just("a".to_owned()),
+        Just("h".to_owned()),
+        Just("b_bucket".to_owned()),
+        Just("sum".to_owned())
+    ]
 }
 
 fn number() -> impl Strategy<Value = String> {
-    let texts = ["0", "1", "0.5", "-1", "NaN", "Inf", "-Inf", "1e300", "2", "90", "1h", "3600"];
+    let texts = [
+        "0", "1", "0.5", "-1", "NaN", "Inf", "-Inf", "1e300", "2", "90", "1h", "3600",
+    ];
     proptest::sample::select(texts.to_vec()).prop_map(str::to_owned)
 }
 
 fn duration() -> impl Strategy<Value = String> {
-    let texts = ["5m", "1m", "90s", "1ms", "1h", "(1m + 30s)", "step()", "max_of(step(), 1m)", "2m * 2"];
+    let texts = [
+        "5m",
+        "1m",
+        "90s",
+        "1ms",
+        "1h",
+        "(1m + 30s)",
+        "step()",
+        "max_of(step(), 1m)",
+        "2m * 2",
+    ];
     proptest::sample::select(texts.to_vec()).prop_map(str::to_owned)
 }
 
 fn modifiers() -> impl Strategy<Value = String> {
-    let texts = ["", "", "", " offset 1m", " offset -1m", " @ 60", " @ end()", " @ start() offset 30s"];
+    let texts = [
+        "",
+        "",
+        "",
+        " offset 1m",
+        " offset -1m",
+        " @ 60",
+        " @ end()",
+        " @ start() offset 30s",
+    ];
     proptest::sample::select(texts.to_vec()).prop_map(str::to_owned)
 }
 
 fn selector() -> impl Strategy<Value = String> {
-    let texts = ["", "{x=\"1\"}", "{x=~\"1|2\", y!=\"\"}", "{\"dotted.label\"!~\"a.*\"}"];
-    (name(), proptest::sample::select(texts.to_vec())).prop_map(|(name, braces)| format!("{name}{braces}"))
+    let texts = [
+        "",
+        "{x=\"1\"}",
+        "{x=~\"1|2\", y!=\"\"}",
+        "{\"dotted.label\"!~\"a.*\"}",
+    ];
+    (name(), proptest::sample::select(texts.to_vec()))
+        .prop_map(|(name, braces)| format!("{name}{braces}"))
 }
 
 /// Generates queries that return an instant vector.
@@ -55,38 +88,73 @@ fn vector() -> impl Strategy<Value = String> {
             .filter(|s| s.args == [bonghwa_promql::syntax::Type::Matrix])
             .map(|s| s.name)
             .collect();
-        let aggregations = ["sum", "avg", "min", "max", "count", "group", "stddev", "stdvar"];
+        let aggregations = [
+            "sum", "avg", "min", "max", "count", "group", "stddev", "stdvar",
+        ];
         let groups = ["", " by (x)", " without (x)", " by (le)", " by (__name__)"];
         let with_param = ["topk", "bottomk", "limitk", "limit_ratio", "quantile"];
-        let operators =
-            ["+", "-", "*", "/", "%", "^", "atan2", "==", "!=", ">", "< bool", ">=", "and", "or", "unless", "default"];
-        let matchings =
-            ["", " on (x)", " ignoring (x)", " on (x) group_left", " ignoring (y) group_right (y)", " on (x) fill (0)"];
+        let operators = [
+            "+", "-", "*", "/", "%", "^", "atan2", "==", "!=", ">", "< bool", ">=", "and", "or",
+            "unless", "default",
+        ];
+        let matchings = [
+            "",
+            " on (x)",
+            " ignoring (x)",
+            " on (x) group_left",
+            " ignoring (y) group_right (y)",
+            " on (x) fill (0)",
+        ];
         let select = |texts: Vec<&'static str>| proptest::sample::select(texts);
         prop_oneof![
             (select(functions), inner.clone()).prop_map(|(f, v)| format!("{f}({v})")),
-            (select(over_time.clone()), selector(), duration(), modifiers())
+            (
+                select(over_time.clone()),
+                selector(),
+                duration(),
+                modifiers()
+            )
                 .prop_map(|(f, s, d, m)| format!("{f}({s}[{d}]{m})")),
             (select(over_time), inner.clone(), duration(), modifiers())
                 .prop_map(|(f, v, d, m)| format!("{f}(({v})[{d}:30s]{m})")),
-            (select(aggregations.to_vec()), select(groups.to_vec()), inner.clone())
+            (
+                select(aggregations.to_vec()),
+                select(groups.to_vec()),
+                inner.clone()
+            )
                 .prop_map(|(a, g, v)| format!("{a}{g} ({v})")),
-            (select(with_param.to_vec()), number(), inner.clone()).prop_map(|(a, n, v)| format!("{a}({n}, {v})")),
-            inner.clone().prop_map(|v| format!("count_values(\"v\", {v})")),
+            (select(with_param.to_vec()), number(), inner.clone())
+                .prop_map(|(a, n, v)| format!("{a}({n}, {v})")),
+            inner
+                .clone()
+                .prop_map(|v| format!("count_values(\"v\", {v})")),
             (number(), inner.clone()).prop_map(|(n, v)| format!("histogram_quantile({n}, {v})")),
-            (number(), number(), inner.clone()).prop_map(|(a, b, v)| format!("histogram_fraction({a}, {b}, {v})")),
-            (number(), number(), inner.clone()).prop_map(|(a, b, v)| format!("clamp({v}, {a}, {b})")),
-            (number(), selector(), duration()).prop_map(|(n, s, d)| format!("quantile_over_time({n}, {s}[{d}])")),
-            (selector(), duration()).prop_map(|(s, d)| format!("quantile_over_time(scalar({s}), {s}[{d}])")),
+            (number(), number(), inner.clone())
+                .prop_map(|(a, b, v)| format!("histogram_fraction({a}, {b}, {v})")),
+            (number(), number(), inner.clone())
+                .prop_map(|(a, b, v)| format!("clamp({v}, {a}, {b})")),
+            (number(), selector(), duration())
+                .prop_map(|(n, s, d)| format!("quantile_over_time({n}, {s}[{d}])")),
+            (selector(), duration())
+                .prop_map(|(s, d)| format!("quantile_over_time(scalar({s}), {s}[{d}])")),
             (selector(), duration()).prop_map(|(s, d)| format!("rate({s}[{d}] anchored)")),
             (selector(), duration()).prop_map(|(s, d)| format!("delta({s}[{d}] smoothed)")),
-            inner.clone().prop_map(|v| format!("label_replace({v}, \"z\", \"$1\", \"x\", \"(.*)\")")),
+            inner
+                .clone()
+                .prop_map(|v| format!("label_replace({v}, \"z\", \"$1\", \"x\", \"(.*)\")")),
             inner.clone().prop_map(|v| format!("info({v})")),
             inner.clone().prop_map(|v| format!("-({v})")),
-            (inner.clone(), select(operators.to_vec()), select(matchings.to_vec()), inner.clone())
+            (
+                inner.clone(),
+                select(operators.to_vec()),
+                select(matchings.to_vec()),
+                inner.clone()
+            )
                 .prop_map(|(a, o, m, b)| format!("({a}) {o}{m} ({b})")),
-            (inner.clone(), select(operators.to_vec()), number()).prop_map(|(a, o, n)| format!("{a} {o} {n}")),
-            (number(), select(operators.to_vec()), inner).prop_map(|(n, o, a)| format!("{n} {o} {a}")),
+            (inner.clone(), select(operators.to_vec()), number())
+                .prop_map(|(a, o, n)| format!("{a} {o} {n}")),
+            (number(), select(operators.to_vec()), inner)
+                .prop_map(|(n, o, a)| format!("{n} {o} {a}")),
         ]
     })
 }
@@ -116,11 +184,23 @@ load 30s
 
 #[test]
 fn equal_counts_of_values_are_sorted_by_their_labels() {
-    // Repeat the query, because a random order of three series is right by chance in one of six runs.
+    // Repeat the query, because a random order of three series is right by chance in one of six
+    // runs.
     for _ in 0..20 {
-        let answer = evaluate(&store(), r#"sort(count_values("v", b_bucket))"#, Params::instant(500_000), 3).unwrap();
-        let Value::Vector(samples) = answer.value else { panic!("an instant query gave no vector") };
-        assert_eq!(Vec::from_iter(samples.iter().map(|sample| sample.labels.get("v"))), ["16", "32", "48"]);
+        let answer = evaluate(
+            &store(),
+            r#"sort(count_values("v", b_bucket))"#,
+            Params::instant(500_000),
+            3,
+        )
+        .unwrap();
+        let Value::Vector(samples) = answer.value else {
+            panic!("an instant query gave no vector")
+        };
+        assert_eq!(
+            Vec::from_iter(samples.iter().map(|sample| sample.labels.get("v"))),
+            ["16", "32", "48"]
+        );
     }
 }
 
@@ -174,7 +254,8 @@ proptest! {
         prop_assert!(same.is_ok(), "{}: {:?}", text, same);
     }
 
-    /// Each step of a range query equals an instant query at that time, however the series are spread over folds.
+    /// Each step of a range query equals an instant query at that time, however the series are
+    /// spread over folds.
     #[test]
     fn evaluation_does_not_panic_and_ignores_the_number_of_folds(text in vector()) {
         let store = store();
@@ -191,7 +272,8 @@ proptest! {
                     }
                     _ => vec![],
                 };
-                // The order of addition can change the last bits of a sum, which affects comparisons and counts.
+                // The order of addition can change the last bits of a sum, which affects
+                // comparisons and counts.
                 let exact = !text.contains("count_values") && !["==", "!=", ">", "<", "topk", "bottomk"].iter().any(|o| text.contains(o));
                 prop_assert!(!exact || keys(&one) == keys(&three), "{}", text);
             }

@@ -9,7 +9,8 @@ use tonic::{Code, ConnectError, Status, TimeoutExpired};
 const KIND: &str = "bonghwa-error";
 const RETRY_AFTER: &str = "bonghwa-retry-after-ms";
 const LEADER: &str = "bonghwa-leader";
-/// The maximum message length. Even if percent-encoding triples it, it stays below HTTP/2's usual 16 KiB header limit.
+/// The maximum message length. Even if percent-encoding triples it, it stays below HTTP/2's usual
+/// 16 KiB header limit.
 const MAX_MESSAGE: usize = 4096;
 
 /// A call to another role that failed.
@@ -41,10 +42,11 @@ pub enum RpcErrorKind {
     Unavailable,
     /// The called node does not have the named partition, node or object.
     NotFound,
-    /// The partition is sealed and does not have this batch. The call had no effect. A newer ring routes the batch to
-    /// another partition.
+    /// The partition is sealed and does not have this batch. The call had no effect. A newer ring
+    /// routes the batch to another partition.
     Sealed,
-    /// The watermark is below the retained entries, or is no longer the partition's. Retry with a newer catalog.
+    /// The watermark is below the retained entries, or is no longer the partition's. Retry with a
+    /// newer catalog.
     StaleWatermark,
     /// The request can never succeed as it is.
     Invalid,
@@ -57,7 +59,10 @@ pub enum RpcErrorKind {
 impl RpcError {
     /// Creates an error of the given kind.
     pub fn new(kind: RpcErrorKind, message: impl Into<String>) -> Self {
-        RpcError { kind, message: message.into() }
+        RpcError {
+            kind,
+            message: message.into(),
+        }
     }
 
     /// Creates an error for a request that can never succeed unchanged.
@@ -85,8 +90,9 @@ impl RpcError {
         Self::new(RpcErrorKind::Timeout, message)
     }
 
-    /// Returns whether the same request may succeed later or elsewhere. It may already have taken effect, so retry a
-    /// non-idempotent request only if [`had_no_effect`](Self::had_no_effect) is also true.
+    /// Returns whether the same request may succeed later or elsewhere. It may already have taken
+    /// effect, so retry a non-idempotent request only if [`had_no_effect`](Self::had_no_effect) is
+    /// also true.
     pub fn is_retryable(&self) -> bool {
         match self.kind {
             RpcErrorKind::Overloaded { .. }
@@ -136,7 +142,9 @@ impl RpcErrorKind {
     fn code(&self) -> Code {
         match self {
             RpcErrorKind::Overloaded { .. } => Code::ResourceExhausted,
-            RpcErrorKind::NotLeader { .. } | RpcErrorKind::Unreachable | RpcErrorKind::Unavailable => Code::Unavailable,
+            RpcErrorKind::NotLeader { .. }
+            | RpcErrorKind::Unreachable
+            | RpcErrorKind::Unavailable => Code::Unavailable,
             RpcErrorKind::NotFound => Code::NotFound,
             RpcErrorKind::StaleWatermark | RpcErrorKind::Sealed => Code::FailedPrecondition,
             RpcErrorKind::Invalid => Code::InvalidArgument,
@@ -146,13 +154,21 @@ impl RpcErrorKind {
     }
 
     fn from_metadata(metadata: &MetadataMap) -> Option<Self> {
-        let text = |name| metadata.get(name).and_then(|v: &AsciiMetadataValue| v.to_str().ok());
+        let text = |name| {
+            metadata
+                .get(name)
+                .and_then(|v: &AsciiMetadataValue| v.to_str().ok())
+        };
         Some(match text(KIND)? {
             "overloaded" => {
                 let millis = text(RETRY_AFTER).and_then(|v| v.parse().ok());
-                RpcErrorKind::Overloaded { retry_after: millis.map(Duration::from_millis) }
+                RpcErrorKind::Overloaded {
+                    retry_after: millis.map(Duration::from_millis),
+                }
             }
-            "not_leader" => RpcErrorKind::NotLeader { leader: text(LEADER).map(str::to_owned) },
+            "not_leader" => RpcErrorKind::NotLeader {
+                leader: text(LEADER).map(str::to_owned),
+            },
             "unreachable" => RpcErrorKind::Unreachable,
             "unavailable" => RpcErrorKind::Unavailable,
             "not_found" => RpcErrorKind::NotFound,
@@ -165,7 +181,8 @@ impl RpcErrorKind {
         })
     }
 
-    /// Derives the kind for a status from the transport, or from a newer release with an unknown kind.
+    /// Derives the kind for a status from the transport, or from a newer release with an unknown
+    /// kind.
     fn from_status(status: &Status) -> Self {
         if caused_by::<ConnectError>(status) {
             return RpcErrorKind::Unreachable;
@@ -173,13 +190,17 @@ impl RpcErrorKind {
         if caused_by::<TimeoutExpired>(status) {
             return RpcErrorKind::Timeout;
         }
-        // A status with a source was created locally for a broken connection. A status from the callee has no source.
+        // A status with a source was created locally for a broken connection. A status from the
+        // callee has no source.
         if status.source().is_some() {
             return RpcErrorKind::Unavailable;
         }
         match status.code() {
-            Code::Unavailable | Code::Cancelled | Code::Aborted | Code::Unknown => RpcErrorKind::Unavailable,
-            // The transport uses these codes for oversized messages. Our own overload errors carry an explicit kind.
+            Code::Unavailable | Code::Cancelled | Code::Aborted | Code::Unknown => {
+                RpcErrorKind::Unavailable
+            }
+            // The transport uses these codes for oversized messages. Our own overload errors carry
+            // an explicit kind.
             Code::ResourceExhausted | Code::OutOfRange => RpcErrorKind::Invalid,
             Code::NotFound => RpcErrorKind::NotFound,
             Code::FailedPrecondition => RpcErrorKind::StaleWatermark,
@@ -203,11 +224,15 @@ impl From<RpcError> for Status {
         let mut metadata = MetadataMap::new();
         metadata.insert(KIND, AsciiMetadataValue::from_static(error.kind.as_str()));
         match &error.kind {
-            RpcErrorKind::Overloaded { retry_after: Some(after) } => {
+            RpcErrorKind::Overloaded {
+                retry_after: Some(after),
+            } => {
                 let millis = u64::try_from(after.as_millis()).unwrap_or(u64::MAX);
                 metadata.insert(RETRY_AFTER, AsciiMetadataValue::from(millis));
             }
-            RpcErrorKind::NotLeader { leader: Some(leader) } => {
+            RpcErrorKind::NotLeader {
+                leader: Some(leader),
+            } => {
                 // An address that is not a valid header value is unusable anyway, so omit it.
                 if let Ok(value) = leader.parse() {
                     metadata.insert(LEADER, value);
@@ -223,7 +248,8 @@ impl From<RpcError> for Status {
 
 impl From<Status> for RpcError {
     fn from(status: Status) -> Self {
-        let kind = RpcErrorKind::from_metadata(status.metadata()).unwrap_or_else(|| RpcErrorKind::from_status(&status));
+        let kind = RpcErrorKind::from_metadata(status.metadata())
+            .unwrap_or_else(|| RpcErrorKind::from_status(&status));
         let mut message = match status.message() {
             "" => format!("the call failed with the gRPC status {:?}", status.code()),
             message => message.to_owned(),
@@ -246,9 +272,13 @@ mod tests {
     fn kinds_survive_a_status() {
         for kind in [
             RpcErrorKind::Overloaded { retry_after: None },
-            RpcErrorKind::Overloaded { retry_after: Some(Duration::from_millis(1500)) },
+            RpcErrorKind::Overloaded {
+                retry_after: Some(Duration::from_millis(1500)),
+            },
             RpcErrorKind::NotLeader { leader: None },
-            RpcErrorKind::NotLeader { leader: Some("10.0.0.7:7801".into()) },
+            RpcErrorKind::NotLeader {
+                leader: Some("10.0.0.7:7801".into()),
+            },
             RpcErrorKind::Unreachable,
             RpcErrorKind::Unavailable,
             RpcErrorKind::NotFound,
@@ -266,7 +296,10 @@ mod tests {
     fn foreign_statuses_have_a_kind() {
         for (status, kind) in [
             (Status::unavailable("gone"), RpcErrorKind::Unavailable),
-            (Status::resource_exhausted("too large"), RpcErrorKind::Invalid),
+            (
+                Status::resource_exhausted("too large"),
+                RpcErrorKind::Invalid,
+            ),
             (Status::deadline_exceeded("slow"), RpcErrorKind::Timeout),
             (Status::unimplemented("old"), RpcErrorKind::Internal),
         ] {

@@ -20,8 +20,16 @@ type Batches = BoxStream<'static, Result<RecordBatch, RpcError>>;
 
 /// Encodes batches of one schema as chunks. No batches give no chunks.
 pub(crate) fn encode(batches: Batches) -> BoxStream<'static, Result<v1::TailChunk, RpcError>> {
-    let state = Encoder { batches, writer: None, chunks: VecDeque::new(), ended: false };
-    stream::try_unfold(state, |mut state| async move { Ok(state.next().await?.map(|chunk| (chunk, state))) }).boxed()
+    let state = Encoder {
+        batches,
+        writer: None,
+        chunks: VecDeque::new(),
+        ended: false,
+    };
+    stream::try_unfold(state, |mut state| async move {
+        Ok(state.next().await?.map(|chunk| (chunk, state)))
+    })
+    .boxed()
 }
 
 /// Decodes the output of [`encode`], with any chunk boundaries.
@@ -29,8 +37,15 @@ pub(crate) fn decode<S>(chunks: S) -> Batches
 where
     S: stream::Stream<Item = Result<v1::TailChunk, RpcError>> + Send + 'static,
 {
-    let state = Decoder { chunks: chunks.boxed(), decoder: StreamDecoder::new(), buffer: Bytes::new().into() };
-    stream::try_unfold(state, |mut state| async move { Ok(state.next().await?.map(|batch| (batch, state))) }).boxed()
+    let state = Decoder {
+        chunks: chunks.boxed(),
+        decoder: StreamDecoder::new(),
+        buffer: Bytes::new().into(),
+    };
+    stream::try_unfold(state, |mut state| async move {
+        Ok(state.next().await?.map(|batch| (batch, state)))
+    })
+    .boxed()
 }
 
 struct Encoder {
@@ -87,7 +102,15 @@ fn cut(written: &mut Vec<u8>, chunks: &mut VecDeque<Bytes>) {
 }
 
 fn slice_bytes(batch: &RecordBatch) -> usize {
-    batch.columns().iter().map(|c| c.to_data().get_slice_memory_size().unwrap_or(c.get_array_memory_size())).sum()
+    batch
+        .columns()
+        .iter()
+        .map(|c| {
+            c.to_data()
+                .get_slice_memory_size()
+                .unwrap_or(c.get_array_memory_size())
+        })
+        .sum()
 }
 
 fn encoding(error: ArrowError) -> RpcError {
@@ -118,7 +141,9 @@ impl Decoder {
 }
 
 fn decoding(error: ArrowError) -> RpcError {
-    RpcError::internal(format!("the tail that came is no Arrow IPC stream: {error}"))
+    RpcError::internal(format!(
+        "the tail that came is no Arrow IPC stream: {error}"
+    ))
 }
 
 #[cfg(test)]
@@ -133,38 +158,70 @@ mod tests {
     use super::*;
 
     fn batch(rows: std::ops::Range<i64>) -> RecordBatch {
-        let schema =
-            Schema::new(vec![Field::new("time", DataType::Int64, false), Field::new("body", DataType::Utf8, true)]);
-        let bodies = rows.clone().map(|i| (i % 3 != 0).then(|| format!("line {i} {}", "x".repeat(50))));
-        let columns: Vec<arrow_array::ArrayRef> =
-            vec![Arc::new(Int64Array::from_iter_values(rows)), Arc::new(StringArray::from_iter(bodies))];
+        let schema = Schema::new(vec![
+            Field::new("time", DataType::Int64, false),
+            Field::new("body", DataType::Utf8, true),
+        ]);
+        let bodies = rows
+            .clone()
+            .map(|i| (i % 3 != 0).then(|| format!("line {i} {}", "x".repeat(50))));
+        let columns: Vec<arrow_array::ArrayRef> = vec![
+            Arc::new(Int64Array::from_iter_values(rows)),
+            Arc::new(StringArray::from_iter(bodies)),
+        ];
         RecordBatch::try_new(Arc::new(schema), columns).unwrap()
     }
 
     async fn chunks(batches: Vec<RecordBatch>) -> Vec<v1::TailChunk> {
-        encode(stream::iter(batches.into_iter().map(Ok)).boxed()).try_collect().await.unwrap()
+        encode(stream::iter(batches.into_iter().map(Ok)).boxed())
+            .try_collect()
+            .await
+            .unwrap()
     }
 
     async fn read(chunks: Vec<v1::TailChunk>) -> Result<Vec<RecordBatch>, RpcError> {
-        decode(stream::iter(chunks.into_iter().map(Ok))).try_collect().await
+        decode(stream::iter(chunks.into_iter().map(Ok)))
+            .try_collect()
+            .await
     }
 
     #[tokio::test]
     async fn large_batches_travel_in_chunks() {
         let all = batch(0..200_000);
-        let sent = chunks(vec![all.slice(0, 10), all.slice(10, 150_000), all.slice(150_010, 49_990)]).await;
+        let sent = chunks(vec![
+            all.slice(0, 10),
+            all.slice(10, 150_000),
+            all.slice(150_010, 49_990),
+        ])
+        .await;
         assert!(sent.len() > 4 && sent.iter().all(|c| c.ipc.len() <= CHUNK_BYTES));
         let got = read(sent).await.unwrap();
-        assert_eq!(arrow_select::concat::concat_batches(&all.schema(), &got).unwrap(), all);
+        assert_eq!(
+            arrow_select::concat::concat_batches(&all.schema(), &got).unwrap(),
+            all
+        );
     }
 
     #[tokio::test]
     async fn any_cut_decodes() {
         let all = batch(0..50);
-        let bytes: Vec<u8> = chunks(vec![all.clone()]).await.iter().flat_map(|c| c.ipc.to_vec()).collect();
+        let bytes: Vec<u8> = chunks(vec![all.clone()])
+            .await
+            .iter()
+            .flat_map(|c| c.ipc.to_vec())
+            .collect();
         for size in [1, 7, 64, 1000] {
-            let cut = bytes.chunks(size).map(|c| v1::TailChunk { ipc: Bytes::copy_from_slice(c) }).collect();
-            assert_eq!(read(cut).await.unwrap(), std::slice::from_ref(&all), "{size}");
+            let cut = bytes
+                .chunks(size)
+                .map(|c| v1::TailChunk {
+                    ipc: Bytes::copy_from_slice(c),
+                })
+                .collect();
+            assert_eq!(
+                read(cut).await.unwrap(),
+                std::slice::from_ref(&all),
+                "{size}"
+            );
         }
     }
 
@@ -173,7 +230,8 @@ mod tests {
         assert!(chunks(vec![]).await.is_empty());
         assert!(read(vec![]).await.unwrap().is_empty());
         let options = RecordBatchOptions::new().with_row_count(Some(5));
-        let count = RecordBatch::try_new_with_options(Arc::new(Schema::empty()), vec![], &options).unwrap();
+        let count =
+            RecordBatch::try_new_with_options(Arc::new(Schema::empty()), vec![], &options).unwrap();
         let got = read(chunks(vec![count]).await).await.unwrap();
         assert_eq!(got.iter().map(RecordBatch::num_rows).sum::<usize>(), 5);
     }
@@ -185,6 +243,12 @@ mod tests {
         let cut = sent[0].ipc.len() - 10;
         sent[0].ipc.truncate(cut);
         assert!(read(sent).await.is_err());
-        assert!(read(vec![v1::TailChunk { ipc: Bytes::from_static(b"not arrow at all") }]).await.is_err());
+        assert!(
+            read(vec![v1::TailChunk {
+                ipc: Bytes::from_static(b"not arrow at all")
+            }])
+            .await
+            .is_err()
+        );
     }
 }

@@ -1,12 +1,14 @@
-//! Feature levels. Nodes write a new command or format only after every node of the cluster can read it.
+//! Feature levels. Nodes write a new command or format only after every node of the cluster can
+//! read it.
 //!
 //! | Level | Adds |
 //! |---|---|
 //! | 0 | the first release |
 //! | 1 | `WriteRecords`, and version 3 of meta's snapshots; variants in the plans that queriers share; LogQL deletes |
 //!
-//! A node registers its level as one more entry of its `roles`. A field of its own would not work: a meta node of level
-//! 0 drops fields that it does not know, and its catalog would then differ from the catalogs of the others.
+//! A node registers its level as one more entry of its `roles`. A field of its own would not work:
+//! a meta node of level 0 drops fields that it does not know, and its catalog would then differ
+//! from the catalogs of the others.
 
 use crate::v1;
 
@@ -29,12 +31,18 @@ pub fn as_role() -> String {
 impl v1::Node {
     /// Returns the highest feature level that the node supports.
     pub fn feature_level(&self) -> u32 {
-        self.roles.iter().find_map(|role| role.strip_prefix(PREFIX)?.parse().ok()).unwrap_or(0)
+        self.roles
+            .iter()
+            .find_map(|role| role.strip_prefix(PREFIX)?.parse().ok())
+            .unwrap_or(0)
     }
 
     /// Returns the node's roles, as `--target` names them.
     pub fn role_names(&self) -> impl Iterator<Item = &str> {
-        self.roles.iter().map(String::as_str).filter(|role| !role.starts_with(PREFIX))
+        self.roles
+            .iter()
+            .map(String::as_str)
+            .filter(|role| !role.starts_with(PREFIX))
     }
 }
 
@@ -43,7 +51,9 @@ impl v1::Command {
     pub fn feature_level(&self) -> u32 {
         match &self.kind {
             Some(v1::command::Kind::WriteRecords(_)) => RECORDS,
-            Some(v1::command::Kind::CreateDelete(v1::CreateDelete { delete: Some(delete) })) => delete.feature_level(),
+            Some(v1::command::Kind::CreateDelete(v1::CreateDelete {
+                delete: Some(delete),
+            })) => delete.feature_level(),
             _ => 0,
         }
     }
@@ -52,6 +62,14 @@ impl v1::Command {
 impl v1::Delete {
     /// Returns the feature level that a node needs to carry out this delete.
     pub fn feature_level(&self) -> u32 {
-        if self.selector.as_ref().is_some_and(|selector| !selector.logql.is_empty()) { LOGQL_DELETES } else { 0 }
+        if self
+            .selector
+            .as_ref()
+            .is_some_and(|selector| !selector.logql.is_empty())
+        {
+            LOGQL_DELETES
+        } else {
+            0
+        }
     }
 }

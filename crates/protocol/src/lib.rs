@@ -1,5 +1,6 @@
-//! The interfaces between roles: the messages of `proto/`, one trait per callable role, and a gRPC client and server
-//! for each trait. Callers hold an `Arc<dyn ...>` and do not know whether the role is local or remote.
+//! The interfaces between roles: the messages of `proto/`, one trait per callable role, and a gRPC
+//! client and server for each trait. Callers hold an `Arc<dyn ...>` and do not know whether the
+//! role is local or remote.
 
 mod error;
 mod graph;

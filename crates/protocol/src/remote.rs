@@ -1,4 +1,5 @@
-//! The gRPC clients. Each talks to one address and never retries. The `cluster` crate finds leaders and retries.
+//! The gRPC clients. Each talks to one address and never retries. The `cluster` crate finds leaders
+//! and retries.
 
 use std::time::Duration;
 
@@ -15,7 +16,10 @@ use tonic::transport::{Channel, Endpoint};
 use crate::v1::ingester_client::IngesterClient as IngesterStub;
 use crate::v1::meta_client::MetaClient as MetaStub;
 use crate::v1::service_graph_client::ServiceGraphClient as GraphStub;
-use crate::{ClientTls, EncodedBatch, GraphClient, IngesterClient, MAX_MESSAGE_BYTES, MetaClient, RpcError, ipc, v1};
+use crate::{
+    ClientTls, EncodedBatch, GraphClient, IngesterClient, MAX_MESSAGE_BYTES, MetaClient, RpcError,
+    ipc, v1,
+};
 
 /// The flow-control window of a stream.
 const STREAM_WINDOW: u32 = 4 * 1024 * 1024;
@@ -29,15 +33,16 @@ pub struct RemoteOptions {
     pub tls: Option<ClientTls>,
     /// The timeout for opening a TCP connection.
     pub connect_timeout: Duration,
-    /// The timeout for `append`. It is short, since a batch with an id can safely be resent to the current leader.
+    /// The timeout for `append`. It is short, since a batch with an id can safely be resent to the
+    /// current leader.
     pub append_timeout: Duration,
     /// The timeout for `describe_tail` and for the start of a tail.
     pub read_timeout: Duration,
-    /// The timeout for other calls and for the start of other streams. `flush` has none, because it is as slow as the
-    /// object store.
+    /// The timeout for other calls and for the start of other streams. `flush` has none, because it
+    /// is as slow as the object store.
     pub call_timeout: Duration,
-    /// The interval and timeout of keep-alive probes on an idle connection. A dead peer is detected within twice this
-    /// time.
+    /// The interval and timeout of keep-alive probes on an idle connection. A dead peer is detected
+    /// within twice this time.
     pub keep_alive: Duration,
 }
 
@@ -54,20 +59,28 @@ impl Default for RemoteOptions {
     }
 }
 
-/// Returns a channel to HOST:PORT that connects on first use and again after each loss. Must be called inside a Tokio
-/// runtime.
+/// Returns a channel to HOST:PORT that connects on first use and again after each loss. Must be
+/// called inside a Tokio runtime.
 pub fn connect(address: &str, options: &RemoteOptions) -> Result<Channel, RpcError> {
     Ok(endpoint(address, options)?.connect_lazy())
 }
 
 fn endpoint(address: &str, options: &RemoteOptions) -> Result<Endpoint, RpcError> {
     let wrong = |_| {
-        RpcError::invalid(format!("address is {address:?}, which is not HOST:PORT: correct the node's --advertise"))
+        RpcError::invalid(format!(
+            "address is {address:?}, which is not HOST:PORT: correct the node's --advertise"
+        ))
     };
-    let scheme = if options.tls.is_some() { "https" } else { "http" };
+    let scheme = if options.tls.is_some() {
+        "https"
+    } else {
+        "http"
+    };
     let mut endpoint = Endpoint::from_shared(format!("{scheme}://{address}")).map_err(wrong)?;
     if let Some(tls) = &options.tls {
-        endpoint = endpoint.tls_config(tls.config()).map_err(|e| RpcError::invalid(format!("tls: {e}")))?;
+        endpoint = endpoint
+            .tls_config(tls.config())
+            .map_err(|e| RpcError::invalid(format!("tls: {e}")))?;
     }
     Ok(endpoint
         .connect_timeout(options.connect_timeout)
@@ -100,13 +113,16 @@ impl RemoteIngester {
     }
 }
 
-/// Rejects an oversized message. The transport would close the connection, which would fail all other calls on it.
+/// Rejects an oversized message. The transport would close the connection, which would fail all
+/// other calls on it.
 fn check_size(what: &str, bytes: usize) -> Result<(), RpcError> {
     // The bytes reserved for the names, tags and lengths around the payload.
     const ROOM: usize = 4096;
     if bytes > MAX_MESSAGE_BYTES - ROOM {
         let most = MAX_MESSAGE_BYTES - ROOM;
-        return Err(RpcError::invalid(format!("{what} has {bytes} bytes: a message takes at most {most}, split it")));
+        return Err(RpcError::invalid(format!(
+            "{what} has {bytes} bytes: a message takes at most {most}, split it"
+        )));
     }
     Ok(())
 }
@@ -119,17 +135,39 @@ fn timed<T>(message: T, timeout: Duration) -> Request<T> {
 
 #[async_trait]
 impl IngesterClient for RemoteIngester {
-    async fn append(&self, partition: &str, tenant: &TenantId, batch: EncodedBatch) -> Result<u64, RpcError> {
+    async fn append(
+        &self,
+        partition: &str,
+        tenant: &TenantId,
+        batch: EncodedBatch,
+    ) -> Result<u64, RpcError> {
         check_size("batch", batch.bytes.len())?;
-        let id = batch.id.map_or_else(Default::default, |id| Bytes::copy_from_slice(&id.to_bytes()));
-        let request =
-            v1::AppendRequest { partition: partition.into(), tenant: tenant.as_str().into(), batch: batch.bytes, id };
-        let answer = self.stub.clone().append(timed(request, self.options.append_timeout)).await?;
+        let id = batch.id.map_or_else(Default::default, |id| {
+            Bytes::copy_from_slice(&id.to_bytes())
+        });
+        let request = v1::AppendRequest {
+            partition: partition.into(),
+            tenant: tenant.as_str().into(),
+            batch: batch.bytes,
+            id,
+        };
+        let answer = self
+            .stub
+            .clone()
+            .append(timed(request, self.options.append_timeout))
+            .await?;
         Ok(answer.into_inner().position)
     }
 
-    async fn describe_tail(&self, request: v1::DescribeTailRequest) -> Result<v1::DescribeTailResponse, RpcError> {
-        let answer = self.stub.clone().describe_tail(timed(request, self.options.read_timeout)).await?;
+    async fn describe_tail(
+        &self,
+        request: v1::DescribeTailRequest,
+    ) -> Result<v1::DescribeTailResponse, RpcError> {
+        let answer = self
+            .stub
+            .clone()
+            .describe_tail(timed(request, self.options.read_timeout))
+            .await?;
         Ok(answer.into_inner())
     }
 
@@ -137,8 +175,16 @@ impl IngesterClient for RemoteIngester {
         &self,
         request: v1::TailRequest,
     ) -> Result<BoxStream<'static, Result<RecordBatch, RpcError>>, RpcError> {
-        let answer = self.stub.clone().tail(timed(request, self.options.read_timeout)).await?;
-        Ok(ipc::decode(answer.into_inner().map(|chunk| chunk.map_err(RpcError::from))))
+        let answer = self
+            .stub
+            .clone()
+            .tail(timed(request, self.options.read_timeout))
+            .await?;
+        Ok(ipc::decode(
+            answer
+                .into_inner()
+                .map(|chunk| chunk.map_err(RpcError::from)),
+        ))
     }
 
     async fn flush(&self) -> Result<Vec<String>, RpcError> {
@@ -147,7 +193,11 @@ impl IngesterClient for RemoteIngester {
     }
 
     async fn status(&self) -> Result<Vec<v1::PartitionStatus>, RpcError> {
-        let answer = self.stub.clone().status(timed(v1::StatusRequest {}, self.options.read_timeout)).await?;
+        let answer = self
+            .stub
+            .clone()
+            .status(timed(v1::StatusRequest {}, self.options.read_timeout))
+            .await?;
         Ok(answer.into_inner().partitions)
     }
 }
@@ -178,19 +228,36 @@ impl RemoteMeta {
 impl MetaClient for RemoteMeta {
     async fn execute(&self, command: v1::Command) -> Result<v1::CommandResult, RpcError> {
         check_size("command", command.encoded_len())?;
-        let answer = self.stub.clone().execute(timed(command, self.options.call_timeout)).await?;
+        let answer = self
+            .stub
+            .clone()
+            .execute(timed(command, self.options.call_timeout))
+            .await?;
         Ok(answer.into_inner())
     }
 
-    async fn heartbeat(&self, node: u64, incarnation: u64) -> Result<v1::HeartbeatResponse, RpcError> {
-        let request = timed(v1::HeartbeatRequest { node, incarnation }, self.options.call_timeout);
+    async fn heartbeat(
+        &self,
+        node: u64,
+        incarnation: u64,
+    ) -> Result<v1::HeartbeatResponse, RpcError> {
+        let request = timed(
+            v1::HeartbeatRequest { node, incarnation },
+            self.options.call_timeout,
+        );
         Ok(self.stub.clone().heartbeat(request).await?.into_inner())
     }
 
-    async fn watch(&self, from_version: u64) -> Result<BoxStream<'static, Result<v1::Event, RpcError>>, RpcError> {
+    async fn watch(
+        &self,
+        from_version: u64,
+    ) -> Result<BoxStream<'static, Result<v1::Event, RpcError>>, RpcError> {
         let request = timed(v1::WatchRequest { from_version }, self.options.call_timeout);
         let answer = self.stub.clone().watch(request).await?;
-        Ok(answer.into_inner().map(|event| event.map_err(RpcError::from)).boxed())
+        Ok(answer
+            .into_inner()
+            .map(|event| event.map_err(RpcError::from))
+            .boxed())
     }
 }
 
@@ -215,7 +282,10 @@ impl RemoteGraph {
 impl GraphClient for RemoteGraph {
     async fn pair(&self, request: v1::PairRequest) -> Result<(), RpcError> {
         check_size("sides of requests", request.encoded_len())?;
-        self.stub.clone().pair(timed(request, self.options.call_timeout)).await?;
+        self.stub
+            .clone()
+            .pair(timed(request, self.options.call_timeout))
+            .await?;
         Ok(())
     }
 }

@@ -12,16 +12,21 @@ use tonic::{Request, Response, Status};
 use crate::v1::ingester_server::{Ingester, IngesterServer as IngesterStub};
 use crate::v1::meta_server::{Meta, MetaServer as MetaStub};
 use crate::v1::service_graph_server::{ServiceGraph, ServiceGraphServer as GraphStub};
-use crate::{BatchId, EncodedBatch, GraphClient, IngesterClient, MAX_MESSAGE_BYTES, MetaClient, RpcError, ipc, v1};
+use crate::{
+    BatchId, EncodedBatch, GraphClient, IngesterClient, MAX_MESSAGE_BYTES, MetaClient, RpcError,
+    ipc, v1,
+};
 
-/// Returns a gRPC server with Bonghwa's flow-control and keep-alive settings. The caller adds the services.
+/// Returns a gRPC server with Bonghwa's flow-control and keep-alive settings. The caller adds the
+/// services.
 pub fn server() -> Server {
     Server::builder()
         .http2_keepalive_interval(Some(Duration::from_secs(10)))
         .http2_keepalive_timeout(Some(Duration::from_secs(10)))
         .initial_stream_window_size(4 * 1024 * 1024)
         .initial_connection_window_size(16 * 1024 * 1024)
-        // With the default frame size of 16 KiB, one replication message would wake its reader dozens of times.
+        // With the default frame size of 16 KiB, one replication message would wake its reader
+        // dozens of times.
         .max_frame_size(Some(256 * 1024))
 }
 
@@ -43,12 +48,22 @@ impl IngesterServer {
 impl Ingester for IngesterServer {
     type TailStream = BoxStream<'static, Result<v1::TailChunk, Status>>;
 
-    async fn append(&self, request: Request<v1::AppendRequest>) -> Result<Response<v1::AppendResponse>, Status> {
+    async fn append(
+        &self,
+        request: Request<v1::AppendRequest>,
+    ) -> Result<Response<v1::AppendResponse>, Status> {
         let request = request.into_inner();
-        let tenant = TenantId::new(&request.tenant).map_err(|e| RpcError::invalid(e.to_string()))?;
+        let tenant =
+            TenantId::new(&request.tenant).map_err(|e| RpcError::invalid(e.to_string()))?;
         let id = BatchId::from_bytes(&request.id);
-        let batch = EncodedBatch { id, ..EncodedBatch::from_bytes(request.batch) };
-        let position = self.ingester.append(&request.partition, &tenant, batch).await?;
+        let batch = EncodedBatch {
+            id,
+            ..EncodedBatch::from_bytes(request.batch)
+        };
+        let position = self
+            .ingester
+            .append(&request.partition, &tenant, batch)
+            .await?;
         Ok(Response::new(v1::AppendResponse { position }))
     }
 
@@ -56,20 +71,39 @@ impl Ingester for IngesterServer {
         &self,
         request: Request<v1::DescribeTailRequest>,
     ) -> Result<Response<v1::DescribeTailResponse>, Status> {
-        Ok(Response::new(self.ingester.describe_tail(request.into_inner()).await?))
+        Ok(Response::new(
+            self.ingester.describe_tail(request.into_inner()).await?,
+        ))
     }
 
-    async fn tail(&self, request: Request<v1::TailRequest>) -> Result<Response<Self::TailStream>, Status> {
+    async fn tail(
+        &self,
+        request: Request<v1::TailRequest>,
+    ) -> Result<Response<Self::TailStream>, Status> {
         let batches = self.ingester.tail(request.into_inner()).await?;
-        Ok(Response::new(ipc::encode(batches).map(|chunk| chunk.map_err(Status::from)).boxed()))
+        Ok(Response::new(
+            ipc::encode(batches)
+                .map(|chunk| chunk.map_err(Status::from))
+                .boxed(),
+        ))
     }
 
-    async fn flush(&self, _: Request<v1::FlushRequest>) -> Result<Response<v1::FlushResponse>, Status> {
-        Ok(Response::new(v1::FlushResponse { blocks: self.ingester.flush().await? }))
+    async fn flush(
+        &self,
+        _: Request<v1::FlushRequest>,
+    ) -> Result<Response<v1::FlushResponse>, Status> {
+        Ok(Response::new(v1::FlushResponse {
+            blocks: self.ingester.flush().await?,
+        }))
     }
 
-    async fn status(&self, _: Request<v1::StatusRequest>) -> Result<Response<v1::StatusResponse>, Status> {
-        Ok(Response::new(v1::StatusResponse { partitions: self.ingester.status().await? }))
+    async fn status(
+        &self,
+        _: Request<v1::StatusRequest>,
+    ) -> Result<Response<v1::StatusResponse>, Status> {
+        Ok(Response::new(v1::StatusResponse {
+            partitions: self.ingester.status().await?,
+        }))
     }
 }
 
@@ -91,8 +125,13 @@ impl MetaServer {
 impl Meta for MetaServer {
     type WatchStream = BoxStream<'static, Result<v1::Event, Status>>;
 
-    async fn execute(&self, request: Request<v1::Command>) -> Result<Response<v1::CommandResult>, Status> {
-        Ok(Response::new(self.meta.execute(request.into_inner()).await?))
+    async fn execute(
+        &self,
+        request: Request<v1::Command>,
+    ) -> Result<Response<v1::CommandResult>, Status> {
+        Ok(Response::new(
+            self.meta.execute(request.into_inner()).await?,
+        ))
     }
 
     async fn heartbeat(
@@ -103,9 +142,14 @@ impl Meta for MetaServer {
         Ok(Response::new(self.meta.heartbeat(node, incarnation).await?))
     }
 
-    async fn watch(&self, request: Request<v1::WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
+    async fn watch(
+        &self,
+        request: Request<v1::WatchRequest>,
+    ) -> Result<Response<Self::WatchStream>, Status> {
         let events = self.meta.watch(request.into_inner().from_version).await?;
-        Ok(Response::new(events.map(|event| event.map_err(Status::from)).boxed()))
+        Ok(Response::new(
+            events.map(|event| event.map_err(Status::from)).boxed(),
+        ))
     }
 }
 
@@ -125,7 +169,10 @@ impl GraphServer {
 
 #[tonic::async_trait]
 impl ServiceGraph for GraphServer {
-    async fn pair(&self, request: Request<v1::PairRequest>) -> Result<Response<v1::PairResponse>, Status> {
+    async fn pair(
+        &self,
+        request: Request<v1::PairRequest>,
+    ) -> Result<Response<v1::PairResponse>, Status> {
         self.graph.pair(request.into_inner()).await?;
         Ok(Response::new(v1::PairResponse {}))
     }

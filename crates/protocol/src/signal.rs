@@ -6,7 +6,9 @@ use crate::v1;
 
 /// The error for a signal number that is missing or unknown to this build.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("signal has the number {0}: name one of 1 (logs), 2 (metrics) and 3 (traces), or upgrade this node")]
+#[error(
+    "signal has the number {0}: name one of 1 (logs), 2 (metrics) and 3 (traces), or upgrade this node"
+)]
 pub struct UnknownSignal(pub i32);
 
 impl From<Signal> for v1::Signal {
@@ -40,8 +42,8 @@ impl v1::Block {
 }
 
 impl v1::Node {
-    /// Returns the node's state. A missing state (from an older release) or an unknown one (from a newer release)
-    /// counts as active.
+    /// Returns the node's state. A missing state (from an older release) or an unknown one (from a
+    /// newer release) counts as active.
     pub fn effective_state(&self) -> v1::NodeState {
         match self.state() {
             v1::NodeState::Unspecified => v1::NodeState::Active,
@@ -86,20 +88,30 @@ impl v1::Selector {
         let mut series: Vec<bytes::Bytes> = identities.into_iter().map(bytes).collect();
         series.sort_unstable();
         series.dedup();
-        v1::Selector { series, attributes: vec![v1::AttributeMatch::guard()], ..Default::default() }
+        v1::Selector {
+            series,
+            attributes: vec![v1::AttributeMatch::guard()],
+            ..Default::default()
+        }
     }
 }
 
 impl v1::AttributeMatch {
-    /// Returns an attribute that no row has. Series selectors include it, so that a release that ignores `series`
-    /// deletes nothing.
+    /// Returns an attribute that no row has. Series selectors include it, so that a release that
+    /// ignores `series` deletes nothing.
     pub fn guard() -> Self {
-        v1::AttributeMatch { key: "bonghwa.series".into(), value: "\u{1}".into(), ..Default::default() }
+        v1::AttributeMatch {
+            key: "bonghwa.series".into(),
+            value: "\u{1}".into(),
+            ..Default::default()
+        }
     }
 }
 
 fn known(number: i32) -> Result<Signal, UnknownSignal> {
-    v1::Signal::try_from(number).map_err(|_| UnknownSignal(number))?.try_into()
+    v1::Signal::try_from(number)
+        .map_err(|_| UnknownSignal(number))?
+        .try_into()
 }
 
 #[cfg(test)]

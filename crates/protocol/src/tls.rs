@@ -45,12 +45,20 @@ pub struct ServerTls(ServerTlsConfig);
 impl TlsFiles {
     /// Loads the server and client configurations from the files.
     pub fn load(&self) -> Result<(ServerTls, ClientTls), TlsError> {
-        let (cert, key, ca) = (pem("cert", &self.cert)?, pem("key", &self.key)?, pem("ca", &self.ca)?);
+        let (cert, key, ca) = (
+            pem("cert", &self.cert)?,
+            pem("key", &self.key)?,
+            pem("ca", &self.ca)?,
+        );
         let identity = Identity::from_pem(cert, key);
         let authority = Certificate::from_pem(ca);
-        let server =
-            ServerTlsConfig::new().identity(identity.clone()).client_ca_root(authority.clone()).timeout(HANDSHAKE);
-        let mut client = ClientTlsConfig::new().identity(identity).ca_certificate(authority);
+        let server = ServerTlsConfig::new()
+            .identity(identity.clone())
+            .client_ca_root(authority.clone())
+            .timeout(HANDSHAKE);
+        let mut client = ClientTlsConfig::new()
+            .identity(identity)
+            .ca_certificate(authority);
         if let Some(name) = &self.server_name {
             client = client.domain_name(name.clone());
         }
@@ -72,7 +80,11 @@ impl ServerTls {
 }
 
 fn pem(field: &'static str, path: &Path) -> Result<Vec<u8>, TlsError> {
-    let wrong = |message: String| TlsError { field, path: path.to_owned(), message };
+    let wrong = |message: String| TlsError {
+        field,
+        path: path.to_owned(),
+        message,
+    };
     let bytes = std::fs::read(path).map_err(|e| wrong(e.to_string()))?;
     if !bytes.windows(11).any(|w| w == b"-----BEGIN ") {
         return Err(wrong("it holds no PEM block: give a PEM file".into()));

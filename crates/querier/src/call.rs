@@ -1,5 +1,5 @@
-//! One request to Loki's or Tempo's API. Both read times and limits alike, and send errors as plain text. All times are
-//! Unix nanoseconds.
+//! One request to Loki's or Tempo's API. Both read times and limits alike, and send errors as plain
+//! text. All times are Unix nanoseconds.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -24,7 +24,8 @@ pub(crate) const SECOND: i64 = 1_000 * MILLI;
 pub(crate) const HOUR: i64 = 3_600 * SECOND;
 /// The maximum number of lines in an answer.
 pub(crate) const MAX_LINES: usize = 100_000;
-/// Time parameters are capped at this value, in the year 2116, so that time arithmetic cannot overflow.
+/// Time parameters are capped at this value, in the year 2116, so that time arithmetic cannot
+/// overflow.
 const LATEST: i64 = i64::MAX / 2;
 
 pub(crate) type Result<T = Response> = std::result::Result<T, Refusal>;
@@ -45,8 +46,17 @@ impl From<QueryError> for Refusal {
 }
 
 impl From<ParseError> for Refusal {
-    fn from(ParseError { line, column, message, .. }: ParseError) -> Self {
-        Refusal(ApiError::bad(format!("parse error at line {line}, col {column}: {message}")))
+    fn from(
+        ParseError {
+            line,
+            column,
+            message,
+            ..
+        }: ParseError,
+    ) -> Self {
+        Refusal(ApiError::bad(format!(
+            "parse error at line {line}, col {column}: {message}"
+        )))
     }
 }
 
@@ -76,8 +86,13 @@ impl FromRequest<Querier> for Call {
 
     async fn from_request(request: Request, querier: &Querier) -> Result<Self> {
         let params = Params::read(request).await?;
-        let (tenants, partial) =
-            (request::tenants(&params.headers)?, Partial { missing: vec![], stale: querier.stale() });
+        let (tenants, partial) = (
+            request::tenants(&params.headers)?,
+            Partial {
+                missing: vec![],
+                stale: querier.stale(),
+            },
+        );
         Ok(Call {
             querier: querier.clone(),
             params,
@@ -91,49 +106,77 @@ impl FromRequest<Querier> for Call {
 
 impl Call {
     /// Reads an optional parameter.
-    pub fn read<T>(&self, name: &str, expected: &str, read: impl Fn(&str) -> Option<T>) -> Result<Option<T>> {
-        let value = |text| read(text).ok_or_else(|| wrong(name, format!("cannot parse {text:?}: send {expected}")));
+    pub fn read<T>(
+        &self,
+        name: &str,
+        expected: &str,
+        read: impl Fn(&str) -> Option<T>,
+    ) -> Result<Option<T>> {
+        let value = |text| {
+            read(text).ok_or_else(|| wrong(name, format!("cannot parse {text:?}: send {expected}")))
+        };
         self.params.get(name).map(value).transpose()
     }
 
     pub fn time(&self, name: &str) -> Result<Option<i64>> {
-        self.read(name, "Unix nanoseconds, Unix seconds or RFC 3339", |text| Some(time(text)?.clamp(0, LATEST)))
-    }
-
-    pub fn duration(&self, name: &str) -> Result<Option<i64>> {
-        self.read(name, "seconds, or a duration such as 5m, that is not negative", |text| {
-            let nanos = text.parse().ok().or_else(|| duration_seconds(text))? * 1e9;
-            (0.0..LATEST as f64).contains(&nanos).then_some(nanos.round() as i64)
+        self.read(name, "Unix nanoseconds, Unix seconds or RFC 3339", |text| {
+            Some(time(text)?.clamp(0, LATEST))
         })
     }
 
-    /// Reads a parameter that limits the number of results. If it is missing or 0, the default applies.
+    pub fn duration(&self, name: &str) -> Result<Option<i64>> {
+        self.read(
+            name,
+            "seconds, or a duration such as 5m, that is not negative",
+            |text| {
+                let nanos = text.parse().ok().or_else(|| duration_seconds(text))? * 1e9;
+                (0.0..LATEST as f64)
+                    .contains(&nanos)
+                    .then_some(nanos.round() as i64)
+            },
+        )
+    }
+
+    /// Reads a parameter that limits the number of results. If it is missing or 0, the default
+    /// applies.
     pub fn limit(&self, name: &str, default: usize) -> Result<usize> {
-        let limit =
-            self.read(name, "a whole number up to 100000", |text| text.parse().ok().filter(|n| *n <= MAX_LINES))?;
+        let limit = self.read(name, "a whole number up to 100000", |text| {
+            text.parse().ok().filter(|n| *n <= MAX_LINES)
+        })?;
         Ok(limit.filter(|limit| *limit > 0).unwrap_or(default))
     }
 
-    /// Reads the time range from the parameters `start`, `end` and `since`. The default is the last `length`
-    /// nanoseconds.
+    /// Reads the time range from the parameters `start`, `end` and `since`. The default is the last
+    /// `length` nanoseconds.
     pub fn range(&self, length: i64) -> Result<RangeInclusive<i64>> {
         let end = self.time("end")?.unwrap_or(self.now);
-        let start = self.time("start")?.unwrap_or(end.min(self.now) - self.duration("since")?.unwrap_or(length));
-        if end < start { Err(wrong("end", "end timestamp must not be before start time")) } else { Ok(start..=end) }
+        let start = self
+            .time("start")?
+            .unwrap_or(end.min(self.now) - self.duration("since")?.unwrap_or(length));
+        if end < start {
+            Err(wrong("end", "end timestamp must not be before start time"))
+        } else {
+            Ok(start..=end)
+        }
     }
 
     pub fn step(&self, time: &RangeInclusive<i64>) -> Result<i64> {
         let length = time.end() - time.start();
-        match self.duration("step")?.unwrap_or((length / SECOND / 250).max(1) * SECOND) {
+        match self
+            .duration("step")?
+            .unwrap_or((length / SECOND / 250).max(1) * SECOND)
+        {
             ..MILLI => Err(wrong("step", "it must be at least 1ms")),
-            step if length / step > MOST_POINTS => {
-                Err(wrong("step", "exceeded maximum resolution of 11,000 points per time series: send a longer step"))
-            }
+            step if length / step > MOST_POINTS => Err(wrong(
+                "step",
+                "exceeded maximum resolution of 11,000 points per time series: send a longer step",
+            )),
             step => Ok(step),
         }
     }
 
-    /// Records a query's statistics and unreachable partitions for the response, and returns the query's result.
+    /// Records a query's statistics and unreachable partitions for the response, and returns the
+    /// query's result.
     pub fn noted<T>(&mut self, scanned: Scanned, answer: MetricsAnswer<T>) -> T {
         self.cost = (scanned, answer.took.0, answer.took.1);
         self.partial.missing.extend(answer.missing);
@@ -148,26 +191,37 @@ impl Call {
     }
 
     pub fn json_text(&self, body: String) -> Result {
-        Ok((self.partial.header(), [(http::header::CONTENT_TYPE, "application/json")], body).into_response())
+        Ok((
+            self.partial.header(),
+            [(http::header::CONTENT_TYPE, "application/json")],
+            body,
+        )
+            .into_response())
     }
 
     /// Answers with the version of Loki or Tempo that Bonghwa stands in for.
     pub fn build_info(&self, version: &str) -> Result {
         let revision = concat!("bonghwa-", env!("CARGO_PKG_VERSION"));
         let unknown = ["branch", "buildUser", "buildDate", "goVersion"].map(|key| (key, ""));
-        self.json([("version", version), ("revision", revision)].into_iter().chain(unknown).collect())
+        self.json(
+            [("version", version), ("revision", revision)]
+                .into_iter()
+                .chain(unknown)
+                .collect(),
+        )
     }
 }
 
-/// Parses a time. As in Loki, a number with a fraction or at most ten digits is seconds. Other numbers are nanoseconds.
+/// Parses a time. As in Loki, a number with a fraction or at most ten digits is seconds. Other
+/// numbers are nanoseconds.
 fn time(text: &str) -> Option<i64> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let (seconds, nanos) = match whole.parse::<i64>() {
         Ok(nanos) if text.len() > 10 && whole == text => return Some(nanos),
         Ok(seconds) => (seconds, format!("{fraction:0<9.9}").parse().ok()?),
-        Err(_) => {
-            DateTime::parse_from_rfc3339(text).map(|time| (time.timestamp(), time.timestamp_subsec_nanos())).ok()?
-        }
+        Err(_) => DateTime::parse_from_rfc3339(text)
+            .map(|time| (time.timestamp(), time.timestamp_subsec_nanos()))
+            .ok()?,
     };
     Some(seconds.saturating_mul(SECOND).saturating_add(nanos.into()))
 }

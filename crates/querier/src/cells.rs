@@ -1,7 +1,7 @@
 //! Writes the values of one column as JSON or as text.
 //!
-//! Times are RFC 3339 with nine digits and Z. Integers are JSON numbers. Non-finite floats are the strings NaN,
-//! Infinity and -Infinity. Columns marked `arrow.json` are nested JSON.
+//! Times are RFC 3339 with nine digits and Z. Integers are JSON numbers. Non-finite floats are the
+//! strings NaN, Infinity and -Infinity. Columns marked `arrow.json` are nested JSON.
 
 use arrow::array::cast::AsArray;
 use arrow::array::types::{Float64Type, Int64Type, TimestampNanosecondType};
@@ -40,11 +40,20 @@ impl<'a> Cells<'a> {
     /// Prepares a column for writing.
     pub(crate) fn new(array: &'a ArrayRef, field: &Field) -> Result<Self, String> {
         let failed = |error: arrow::error::ArrowError| error.to_string();
-        let text = || cast(array, &DataType::Utf8).map(|text| text.as_string::<i32>().clone()).map_err(failed);
-        let is_json = field.metadata().get("ARROW:extension:name").is_some_and(|name| name == "arrow.json");
+        let text = || {
+            cast(array, &DataType::Utf8)
+                .map(|text| text.as_string::<i32>().clone())
+                .map_err(failed)
+        };
+        let is_json = field
+            .metadata()
+            .get("ARROW:extension:name")
+            .is_some_and(|name| name == "arrow.json");
         let kind = match array.data_type() {
             DataType::Null => Kind::Null,
-            DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View if is_json => Kind::Json(text()?),
+            DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View if is_json => {
+                Kind::Json(text()?)
+            }
             DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View => Kind::Text(text()?),
             DataType::Dictionary(_, values) if values.is_string() => Kind::Text(text()?),
             DataType::Float16 | DataType::Float32 | DataType::Float64 => {
@@ -59,28 +68,47 @@ impl<'a> Cells<'a> {
                 // Times outside the nanosecond range fail the cast, and are shown unconverted.
                 match cast(array, &DataType::Timestamp(TimeUnit::Nanosecond, zone)) {
                     Ok(nanos) if nanos.null_count() == array.null_count() => {
-                        return Ok(Cells { array: nanos, kind: Kind::Time });
+                        return Ok(Cells {
+                            array: nanos,
+                            kind: Kind::Time,
+                        });
                     }
                     _ => Kind::Quoted(ArrayFormatter::try_new(array, &OPTIONS).map_err(failed)?),
                 }
             }
-            DataType::Boolean => Kind::Bare(ArrayFormatter::try_new(array, &OPTIONS).map_err(failed)?),
+            DataType::Boolean => {
+                Kind::Bare(ArrayFormatter::try_new(array, &OPTIONS).map_err(failed)?)
+            }
             kind if kind.is_signed_integer() => {
                 let integers = cast(array, &DataType::Int64).map_err(failed)?;
                 Kind::Integer(integers.as_primitive::<Int64Type>().clone())
             }
-            kind if kind.is_integer() => Kind::Bare(ArrayFormatter::try_new(array, &OPTIONS).map_err(failed)?),
+            kind if kind.is_integer() => {
+                Kind::Bare(ArrayFormatter::try_new(array, &OPTIONS).map_err(failed)?)
+            }
             DataType::List(item) => {
                 let list = array.as_list::<i32>();
                 let offsets = list.value_offsets();
-                let range = |i: usize| list.is_valid(i).then(|| (offsets[i] as usize, offsets[i + 1] as usize));
-                Kind::List((0..list.len()).map(range).collect(), Box::new(Cells::new(list.values(), item)?))
+                let range = |i: usize| {
+                    list.is_valid(i)
+                        .then(|| (offsets[i] as usize, offsets[i + 1] as usize))
+                };
+                Kind::List(
+                    (0..list.len()).map(range).collect(),
+                    Box::new(Cells::new(list.values(), item)?),
+                )
             }
             DataType::LargeList(item) => {
                 let list = array.as_list::<i64>();
                 let offsets = list.value_offsets();
-                let range = |i: usize| list.is_valid(i).then(|| (offsets[i] as usize, offsets[i + 1] as usize));
-                Kind::List((0..list.len()).map(range).collect(), Box::new(Cells::new(list.values(), item)?))
+                let range = |i: usize| {
+                    list.is_valid(i)
+                        .then(|| (offsets[i] as usize, offsets[i + 1] as usize))
+                };
+                Kind::List(
+                    (0..list.len()).map(range).collect(),
+                    Box::new(Cells::new(list.values(), item)?),
+                )
             }
             DataType::Struct(fields) => {
                 let columns = array.as_struct().columns().iter().zip(fields.iter());
@@ -91,7 +119,10 @@ impl<'a> Cells<'a> {
             }
             _ => Kind::Quoted(ArrayFormatter::try_new(array, &OPTIONS).map_err(failed)?),
         };
-        Ok(Cells { array: array.clone(), kind })
+        Ok(Cells {
+            array: array.clone(),
+            kind,
+        })
     }
 
     /// Returns whether a row has no value.
@@ -153,7 +184,9 @@ impl<'a> Cells<'a> {
         }
         match &self.kind {
             Kind::Null => {}
-            Kind::Text(values) | Kind::Json(values) => out.extend_from_slice(values.value(row).as_bytes()),
+            Kind::Text(values) | Kind::Json(values) => {
+                out.extend_from_slice(values.value(row).as_bytes())
+            }
             Kind::Float(values) => match values.value(row) {
                 value if value.is_finite() => float(value, out),
                 value if value.is_nan() => out.extend_from_slice(b"NaN"),
@@ -161,7 +194,12 @@ impl<'a> Cells<'a> {
                 _ => out.extend_from_slice(b"-Infinity"),
             },
             Kind::Integer(values) => bonghwa_model::json::write_i64(out, values.value(row)),
-            Kind::Time => time(self.array.as_primitive::<TimestampNanosecondType>().value(row), out),
+            Kind::Time => time(
+                self.array
+                    .as_primitive::<TimestampNanosecondType>()
+                    .value(row),
+                out,
+            ),
             Kind::Bare(values) | Kind::Quoted(values) => {
                 out.extend_from_slice(values.value(row).to_string().as_bytes());
             }
@@ -180,7 +218,10 @@ fn float(value: f64, out: &mut Vec<u8>) {
 
 /// Writes Unix nanoseconds as an RFC 3339 time. The year is always between 1677 and 2262.
 fn time(nanos: i64, out: &mut Vec<u8>) {
-    let (seconds, fraction) = (nanos.div_euclid(1_000_000_000), nanos.rem_euclid(1_000_000_000));
+    let (seconds, fraction) = (
+        nanos.div_euclid(1_000_000_000),
+        nanos.rem_euclid(1_000_000_000),
+    );
     let (days, second) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));
     let (year, month, day) = civil(days);
     digits(year, 4, out);
@@ -208,7 +249,11 @@ fn civil(days: i64) -> (i64, i64, i64) {
     let of_year = of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
     let shifted = (5 * of_year + 2) / 153;
     let day = of_year - (153 * shifted + 2) / 5 + 1;
-    let month = if shifted < 10 { shifted + 3 } else { shifted - 9 };
+    let month = if shifted < 10 {
+        shifted + 3
+    } else {
+        shifted - 9
+    };
     (year_of_era + era * 400 + i64::from(month <= 2), month, day)
 }
 
@@ -225,12 +270,17 @@ mod tests {
     use std::sync::Arc;
 
     use arrow::array::types::Int64Type;
-    use arrow::array::{BooleanArray, Float64Array, Int64Array, ListArray, TimestampNanosecondArray};
+    use arrow::array::{
+        BooleanArray, Float64Array, Int64Array, ListArray, TimestampNanosecondArray,
+    };
 
     use super::*;
 
     fn json(array: ArrayRef, metadata: &[(&str, &str)]) -> Vec<String> {
-        let metadata: HashMap<_, _> = metadata.iter().map(|(k, v)| (k.to_string(), v.to_string())).collect();
+        let metadata: HashMap<_, _> = metadata
+            .iter()
+            .map(|(k, v)| (k.to_string(), v.to_string()))
+            .collect();
         let field = Field::new("x", array.data_type().clone(), true).with_metadata(metadata);
         let cells = Cells::new(&array, &field).unwrap();
         let one = |row| {
@@ -244,14 +294,33 @@ mod tests {
     #[test]
     fn values() {
         assert_eq!(
-            json(Arc::new(Float64Array::from(vec![Some(1.5), Some(f64::NAN), Some(f64::NEG_INFINITY), None])), &[]),
+            json(
+                Arc::new(Float64Array::from(vec![
+                    Some(1.5),
+                    Some(f64::NAN),
+                    Some(f64::NEG_INFINITY),
+                    None
+                ])),
+                &[]
+            ),
             ["1.5", "\"NaN\"", "\"-Infinity\"", "null"]
         );
-        assert_eq!(json(Arc::new(Int64Array::from(vec![i64::MIN, 7])), &[]), ["-9223372036854775808", "7"]);
-        assert_eq!(json(Arc::new(BooleanArray::from(vec![true])), &[]), ["true"]);
-        let times =
-            TimestampNanosecondArray::from(vec![0, -1, 1_709_164_799_000_000_000, 1_700_000_000_000_000_001, i64::MAX])
-                .with_timezone("UTC");
+        assert_eq!(
+            json(Arc::new(Int64Array::from(vec![i64::MIN, 7])), &[]),
+            ["-9223372036854775808", "7"]
+        );
+        assert_eq!(
+            json(Arc::new(BooleanArray::from(vec![true])), &[]),
+            ["true"]
+        );
+        let times = TimestampNanosecondArray::from(vec![
+            0,
+            -1,
+            1_709_164_799_000_000_000,
+            1_700_000_000_000_000_001,
+            i64::MAX,
+        ])
+        .with_timezone("UTC");
         assert_eq!(
             json(Arc::new(times), &[]),
             [
@@ -264,8 +333,12 @@ mod tests {
         );
         let texts: ArrayRef = Arc::new(StringArray::from(vec![r#"{"a":1}"#, "not json"]));
         assert_eq!(json(texts.clone(), &[]), [r#""{\"a\":1}""#, "\"not json\""]);
-        assert_eq!(json(texts, &[("ARROW:extension:name", "arrow.json")]), [r#"{"a":1}"#, "\"not json\""]);
-        let list = ListArray::from_iter_primitive::<Int64Type, _, _>([Some(vec![Some(1), None]), None]);
+        assert_eq!(
+            json(texts, &[("ARROW:extension:name", "arrow.json")]),
+            [r#"{"a":1}"#, "\"not json\""]
+        );
+        let list =
+            ListArray::from_iter_primitive::<Int64Type, _, _>([Some(vec![Some(1), None]), None]);
         assert_eq!(json(Arc::new(list), &[]), ["[1,null]", "null"]);
     }
 }

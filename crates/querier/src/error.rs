@@ -15,7 +15,11 @@ pub(crate) struct ApiError {
 impl ApiError {
     /// Creates an error with this HTTP status.
     pub(crate) fn new(status: StatusCode, kind: &'static str, message: impl Into<String>) -> Self {
-        ApiError { status, kind, message: message.into() }
+        ApiError {
+            status,
+            kind,
+            message: message.into(),
+        }
     }
 
     /// Returns the HTTP status of the response.
@@ -24,13 +28,20 @@ impl ApiError {
         self.status
     }
 
-    /// Maps an error as Prometheus does: an exceeded limit is an execution error, and a timeout is 503.
+    /// Maps an error as Prometheus does: an exceeded limit is an execution error, and a timeout
+    /// is 503.
     pub(crate) fn prometheus(error: QueryError) -> Self {
         match &error {
-            QueryError::Memory { .. } | QueryError::Limit { .. } => {
-                Self::new(StatusCode::UNPROCESSABLE_ENTITY, "execution", error.to_string())
-            }
-            QueryError::Timeout(_) => Self::new(StatusCode::SERVICE_UNAVAILABLE, "timeout", error.to_string()),
+            QueryError::Memory { .. } | QueryError::Limit { .. } => Self::new(
+                StatusCode::UNPROCESSABLE_ENTITY,
+                "execution",
+                error.to_string(),
+            ),
+            QueryError::Timeout(_) => Self::new(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "timeout",
+                error.to_string(),
+            ),
             _ => error.into(),
         }
     }
@@ -44,7 +55,10 @@ impl ApiError {
 
     /// Sets `Retry-After` if the caller should retry.
     fn say_when(&self, headers: &mut HeaderMap) {
-        if matches!(self.status, StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS) {
+        if matches!(
+            self.status,
+            StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS
+        ) {
             headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
         }
     }
@@ -58,16 +72,24 @@ impl ApiError {
 impl From<QueryError> for ApiError {
     fn from(error: QueryError) -> Self {
         let (status, kind) = match &error {
-            QueryError::Invalid(_) | QueryError::NoColumn { .. } => (StatusCode::BAD_REQUEST, "bad_data"),
+            QueryError::Invalid(_) | QueryError::NoColumn { .. } => {
+                (StatusCode::BAD_REQUEST, "bad_data")
+            }
             QueryError::Refused(_) => (StatusCode::BAD_REQUEST, "refused"),
             QueryError::Execution(_) => (StatusCode::UNPROCESSABLE_ENTITY, "execution"),
-            QueryError::Memory { .. } | QueryError::Limit { .. } => (StatusCode::UNPROCESSABLE_ENTITY, "memory"),
+            QueryError::Memory { .. } | QueryError::Limit { .. } => {
+                (StatusCode::UNPROCESSABLE_ENTITY, "memory")
+            }
             // A timeout is a limit, like memory: retrying the same query will not help.
             QueryError::Timeout(_) => (StatusCode::UNPROCESSABLE_ENTITY, "timeout"),
             QueryError::Queue { .. } => (StatusCode::TOO_MANY_REQUESTS, "too_many_requests"),
             QueryError::Canceled => (StatusCode::SERVICE_UNAVAILABLE, "canceled"),
-            QueryError::Busy(_) | QueryError::Crowded(_) => (StatusCode::SERVICE_UNAVAILABLE, "busy"),
-            QueryError::Moved(_) | QueryError::Unavailable(_) => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
+            QueryError::Busy(_) | QueryError::Crowded(_) => {
+                (StatusCode::SERVICE_UNAVAILABLE, "busy")
+            }
+            QueryError::Moved(_) | QueryError::Unavailable(_) => {
+                (StatusCode::SERVICE_UNAVAILABLE, "unavailable")
+            }
             QueryError::Internal(_) => (StatusCode::INTERNAL_SERVER_ERROR, "internal"),
         };
         if status == StatusCode::INTERNAL_SERVER_ERROR {
@@ -79,7 +101,8 @@ impl From<QueryError> for ApiError {
 
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
-        let body = serde_json::json!({ "status": "error", "errorType": self.kind, "error": self.message });
+        let body =
+            serde_json::json!({ "status": "error", "errorType": self.kind, "error": self.message });
         let mut response = (self.status, axum::Json(body)).into_response();
         self.say_when(response.headers_mut());
         response

@@ -49,25 +49,49 @@ pub(crate) struct Encoder {
 }
 
 enum State {
-    Json { keys: Vec<Vec<u8>>, lines: bool, rows: u64 },
-    Csv { started: bool },
+    Json {
+        keys: Vec<Vec<u8>>,
+        lines: bool,
+        rows: u64,
+    },
+    Csv {
+        started: bool,
+    },
     Arrow(Box<StreamWriter<Vec<u8>>>),
 }
 
 impl Encoder {
     /// Creates an encoder for this schema.
     pub(crate) fn new(format: Format, schema: &SchemaRef) -> Result<Self, String> {
-        let keys = || schema.fields().iter().map(|f| serde_json::to_vec(f.name()).unwrap_or_default()).collect();
+        let keys = || {
+            schema
+                .fields()
+                .iter()
+                .map(|f| serde_json::to_vec(f.name()).unwrap_or_default())
+                .collect()
+        };
         let state = match format {
-            Format::Json => State::Json { keys: keys(), lines: false, rows: 0 },
-            Format::Ndjson => State::Json { keys: keys(), lines: true, rows: 0 },
+            Format::Json => State::Json {
+                keys: keys(),
+                lines: false,
+                rows: 0,
+            },
+            Format::Ndjson => State::Json {
+                keys: keys(),
+                lines: true,
+                rows: 0,
+            },
             Format::Csv => State::Csv { started: false },
             Format::Arrow => {
-                let writer = StreamWriter::try_new(Vec::new(), schema).map_err(|error| error.to_string())?;
+                let writer =
+                    StreamWriter::try_new(Vec::new(), schema).map_err(|error| error.to_string())?;
                 State::Arrow(Box::new(writer))
             }
         };
-        Ok(Encoder { schema: schema.clone(), state })
+        Ok(Encoder {
+            schema: schema.clone(),
+            state,
+        })
     }
 
     /// Encodes the next batch.
@@ -109,7 +133,12 @@ impl Encoder {
 
 fn cells(batch: &RecordBatch) -> Result<Vec<Cells<'_>>, String> {
     let schema = batch.schema_ref();
-    batch.columns().iter().zip(schema.fields()).map(|(column, field)| Cells::new(column, field)).collect()
+    batch
+        .columns()
+        .iter()
+        .zip(schema.fields())
+        .map(|(column, field)| Cells::new(column, field))
+        .collect()
 }
 
 fn write_json(

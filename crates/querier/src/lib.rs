@@ -1,5 +1,6 @@
-//! The querier's HTTP APIs: SQL, Prometheus, Loki, Tempo and Jaeger. It parses the request, lets `query` answer,
-//! and writes the answer in the format that the caller accepts. No storage and no planning here.
+//! The querier's HTTP APIs: SQL, Prometheus, Loki, Tempo and Jaeger. It parses the request, lets
+//! `query` answer, and writes the answer in the format that the caller accepts. No storage and no
+//! planning here.
 
 mod accept;
 mod call;
@@ -54,8 +55,9 @@ impl Querier {
 
 /// Returns all routes of a querier.
 pub fn router(querier: Querier) -> Router {
-    let mut router =
-        Router::new().route("/api/v1/sql", get(sql::get).post(sql::post)).route("/api/echo", get(|| async { "echo" }));
+    let mut router = Router::new()
+        .route("/api/v1/sql", get(sql::get).post(sql::post))
+        .route("/api/echo", get(|| async { "echo" }));
     for prefix in ["", "/prometheus"] {
         router = prometheus::routes(router, prefix);
     }
@@ -65,5 +67,9 @@ pub fn router(querier: Querier) -> Router {
             .route(&format!("{prefix}/api/v2/traces/{{id}}"), get(traces::v2));
     }
     router = router.route("/tempo/api/echo", get(|| async { "echo" }));
-    router.merge(loki::routes()).merge(tempo::routes()).merge(jaeger::routes()).with_state(querier)
+    router
+        .merge(loki::routes())
+        .merge(tempo::routes())
+        .merge(jaeger::routes())
+        .with_state(querier)
 }

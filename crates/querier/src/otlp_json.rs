@@ -1,5 +1,5 @@
-//! Encodes traces as OTLP JSON. Ids are hex, and enums are numbers. 64-bit integers, NaN and infinities are strings.
-//! Fields with default values are omitted.
+//! Encodes traces as OTLP JSON. Ids are hex, and enums are numbers. 64-bit integers, NaN and
+//! infinities are strings. Fields with default values are omitted.
 //!
 //! `opentelemetry-proto`'s own encoding turns NaN and infinities into null.
 
@@ -11,7 +11,8 @@ use serde_json::{Map, Value, json};
 
 use crate::prometheus::answers::list;
 
-/// Appends a whole trace as `{"resourceSpans":[...]}`. Only one span at a time is a JSON tree, to save memory.
+/// Appends a whole trace as `{"resourceSpans":[...]}`. Only one span at a time is a JSON tree, to
+/// save memory.
 pub(crate) fn traces(out: &mut String, data: &TracesData) {
     *out += r#"{"resourceSpans":"#;
     list(out, &data.resource_spans, resource_spans);
@@ -29,15 +30,29 @@ impl Object {
     }
 
     fn text(self, key: &str, value: &str) -> Self {
-        if value.is_empty() { self } else { self.any(key, value.into()) }
+        if value.is_empty() {
+            self
+        } else {
+            self.any(key, value.into())
+        }
     }
 
     fn id(self, key: &str, bytes: &[u8]) -> Self {
-        self.text(key, &bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>())
+        self.text(
+            key,
+            &bytes
+                .iter()
+                .map(|byte| format!("{byte:02x}"))
+                .collect::<String>(),
+        )
     }
 
     fn number(self, key: &str, value: i64) -> Self {
-        if value == 0 { self } else { self.any(key, value.into()) }
+        if value == 0 {
+            self
+        } else {
+            self.any(key, value.into())
+        }
     }
 
     fn time(self, key: &str, nanos: u64) -> Self {
@@ -45,7 +60,11 @@ impl Object {
     }
 
     fn list<T>(self, key: &str, items: &[T], write: impl Fn(&T) -> Value) -> Self {
-        if items.is_empty() { self } else { self.any(key, items.iter().map(write).collect()) }
+        if items.is_empty() {
+            self
+        } else {
+            self.any(key, items.iter().map(write).collect())
+        }
     }
 
     /// Appends this object, which must not be empty, with a list as its last field.
@@ -64,21 +83,30 @@ impl Object {
 
 fn resource_spans(out: &mut String, group: &ResourceSpans) {
     let resource = group.resource.as_ref().map_or_else(|| json!({}), resource);
-    let head = Object::default().any("resource", resource).text("schemaUrl", &group.schema_url);
+    let head = Object::default()
+        .any("resource", resource)
+        .text("schemaUrl", &group.schema_url);
     head.write_with(out, "scopeSpans", &group.scope_spans, scope_spans);
 }
 
 fn resource(resource: &Resource) -> Value {
     Object::default()
         .list("attributes", &resource.attributes, key_value)
-        .number("droppedAttributesCount", resource.dropped_attributes_count.into())
+        .number(
+            "droppedAttributesCount",
+            resource.dropped_attributes_count.into(),
+        )
         .end()
 }
 
 fn scope_spans(out: &mut String, group: &ScopeSpans) {
     let scope = group.scope.as_ref().map_or_else(|| json!({}), scope);
-    let head = Object::default().any("scope", scope).text("schemaUrl", &group.schema_url);
-    head.write_with(out, "spans", &group.spans, |out, one| *out += &span(one).to_string());
+    let head = Object::default()
+        .any("scope", scope)
+        .text("schemaUrl", &group.schema_url);
+    head.write_with(out, "spans", &group.spans, |out, one| {
+        *out += &span(one).to_string()
+    });
 }
 
 fn scope(scope: &InstrumentationScope) -> Value {
@@ -86,7 +114,10 @@ fn scope(scope: &InstrumentationScope) -> Value {
         .text("name", &scope.name)
         .text("version", &scope.version)
         .list("attributes", &scope.attributes, key_value)
-        .number("droppedAttributesCount", scope.dropped_attributes_count.into())
+        .number(
+            "droppedAttributesCount",
+            scope.dropped_attributes_count.into(),
+        )
         .end()
 }
 
@@ -102,12 +133,18 @@ fn span(span: &Span) -> Value {
         .time("startTimeUnixNano", span.start_time_unix_nano)
         .time("endTimeUnixNano", span.end_time_unix_nano)
         .list("attributes", &span.attributes, key_value)
-        .number("droppedAttributesCount", span.dropped_attributes_count.into())
+        .number(
+            "droppedAttributesCount",
+            span.dropped_attributes_count.into(),
+        )
         .list("events", &span.events, event)
         .number("droppedEventsCount", span.dropped_events_count.into())
         .list("links", &span.links, link)
         .number("droppedLinksCount", span.dropped_links_count.into())
-        .any("status", span.status.as_ref().map_or_else(|| json!({}), status))
+        .any(
+            "status",
+            span.status.as_ref().map_or_else(|| json!({}), status),
+        )
         .end()
 }
 
@@ -116,7 +153,10 @@ fn event(event: &Event) -> Value {
         .time("timeUnixNano", event.time_unix_nano)
         .any("name", event.name.as_str().into())
         .list("attributes", &event.attributes, key_value)
-        .number("droppedAttributesCount", event.dropped_attributes_count.into())
+        .number(
+            "droppedAttributesCount",
+            event.dropped_attributes_count.into(),
+        )
         .end()
 }
 
@@ -126,7 +166,10 @@ fn link(link: &Link) -> Value {
         .id("spanId", &link.span_id)
         .text("traceState", &link.trace_state)
         .list("attributes", &link.attributes, key_value)
-        .number("droppedAttributesCount", link.dropped_attributes_count.into())
+        .number(
+            "droppedAttributesCount",
+            link.dropped_attributes_count.into(),
+        )
         .number("flags", link.flags.into())
         .end()
 }
@@ -142,7 +185,10 @@ pub(crate) fn double(value: f64) -> Value {
 }
 
 fn status(status: &Status) -> Value {
-    Object::default().text("message", &status.message).number("code", status.code.into()).end()
+    Object::default()
+        .text("message", &status.message)
+        .number("code", status.code.into())
+        .end()
 }
 
 fn key_value(pair: &KeyValue) -> Value {
@@ -164,7 +210,8 @@ fn any_value(value: &AnyValue) -> Value {
         Some(V::KvlistValue(v)) => {
             json!({ "kvlistValue": { "values": v.values.iter().map(key_value).collect::<Vec<_>>() } })
         }
-        // The remaining value type is an index into a string table. Only OTLP profiles use it, so write an empty value.
+        // The remaining value type is an index into a string table. Only OTLP profiles use it, so
+        // write an empty value.
         Some(_) => json!({}),
     }
 }
@@ -186,7 +233,11 @@ mod tests {
     }
 
     fn attribute(key: &str, value: any_value::Value) -> KeyValue {
-        KeyValue { key: key.to_owned(), value: Some(AnyValue { value: Some(value) }), ..Default::default() }
+        KeyValue {
+            key: key.to_owned(),
+            value: Some(AnyValue { value: Some(value) }),
+            ..Default::default()
+        }
     }
 
     fn example(double: f64) -> TracesData {
@@ -203,13 +254,27 @@ mod tests {
                 attribute("double", V::DoubleValue(double)),
                 attribute("bytes", V::BytesValue(vec![0, 255])),
             ],
-            events: vec![Event { time_unix_nano: 3, name: "e".into(), ..Default::default() }],
-            links: vec![Link { trace_id: vec![2; 16], span_id: vec![3; 8], ..Default::default() }],
-            status: Some(Status { message: "bad".into(), code: 2 }),
+            events: vec![Event {
+                time_unix_nano: 3,
+                name: "e".into(),
+                ..Default::default()
+            }],
+            links: vec![Link {
+                trace_id: vec![2; 16],
+                span_id: vec![3; 8],
+                ..Default::default()
+            }],
+            status: Some(Status {
+                message: "bad".into(),
+                code: 2,
+            }),
             ..Default::default()
         };
         let scope_spans = ScopeSpans {
-            scope: Some(InstrumentationScope { name: "lib".into(), ..Default::default() }),
+            scope: Some(InstrumentationScope {
+                name: "lib".into(),
+                ..Default::default()
+            }),
             spans: vec![span],
             ..Default::default()
         };
@@ -234,7 +299,10 @@ mod tests {
         let json = traces(&example(f64::NAN));
         let span = &json["resourceSpans"][0]["scopeSpans"][0]["spans"][0];
         assert_eq!(span["attributes"][1]["value"]["doubleValue"], "NaN");
-        assert_eq!(span["attributes"][0]["value"]["intValue"], "-9223372036854775808");
+        assert_eq!(
+            span["attributes"][0]["value"]["intValue"],
+            "-9223372036854775808"
+        );
         assert_eq!(span["attributes"][2]["value"]["bytesValue"], "AP8=");
         assert_eq!(span["traceId"], "abababababababababababababababab");
         assert_eq!(span["startTimeUnixNano"], (u64::MAX / 2).to_string());

@@ -1,12 +1,13 @@
-//! Marks a partial answer with a header that says which data is missing. If a partition's leader is unreachable, its
-//! newest rows are missing. If this querier's catalog copy is stale, newer partitions and blocks are missing. Blocks
-//! that the copy lists are never missing.
+//! Marks a partial answer with a header that says which data is missing. If a partition's leader is
+//! unreachable, its newest rows are missing. If this querier's catalog copy is stale, newer
+//! partitions and blocks are missing. Blocks that the copy lists are never missing.
 
 use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 
-/// The header that lists the data missing from a partial answer, separated by commas. Complete answers omit it.
+/// The header that lists the data missing from a partial answer, separated by commas. Complete
+/// answers omit it.
 pub(crate) const PARTIAL: HeaderName = HeaderName::from_static("x-bonghwa-partial");
 /// The value of that header if a trace was too large to be read whole.
 pub(crate) const CUT_TRACE: HeaderValue = HeaderValue::from_static("a trace with too many spans");
@@ -29,25 +30,42 @@ impl Partial {
     /// Returns the header for a partial answer. Empty if the answer is complete.
     pub(crate) fn header(&self) -> HeaderMap {
         let mut headers = HeaderMap::new();
-        let stale = self.stale.map(|age| format!("catalog of {} s ago", age.as_secs()));
+        let stale = self
+            .stale
+            .map(|age| format!("catalog of {} s ago", age.as_secs()));
         let names: Vec<String> = self.missing.iter().cloned().chain(stale).collect();
         if !names.is_empty() {
-            // Set the header even if a partition's name has characters that HTTP headers do not allow.
+            // Set the header even if a partition's name has characters that HTTP headers do not
+            // allow.
             let names = HeaderValue::from_str(&names.join(", "));
-            headers.insert(PARTIAL, names.unwrap_or(HeaderValue::from_static("unnamed")));
+            headers.insert(
+                PARTIAL,
+                names.unwrap_or(HeaderValue::from_static("unnamed")),
+            );
         }
         headers
     }
 
-    /// Returns a message that says which data is missing from the answer. Empty if the answer is complete.
+    /// Returns a message that says which data is missing from the answer. Empty if the answer is
+    /// complete.
     pub(crate) fn message(&self) -> String {
         let missing = (!self.missing.is_empty()).then(|| {
-            format!("the newest rows of {} are missing, because no leader can be reached", self.missing.join(", "))
+            format!(
+                "the newest rows of {} are missing, because no leader can be reached",
+                self.missing.join(", ")
+            )
         });
         let stale = self.stale.map(|age| {
-            format!("partitions and blocks of the last {} s may be missing, because meta is not heard", age.as_secs())
+            format!(
+                "partitions and blocks of the last {} s may be missing, because meta is not heard",
+                age.as_secs()
+            )
         });
-        missing.into_iter().chain(stale).collect::<Vec<_>>().join("; ")
+        missing
+            .into_iter()
+            .chain(stale)
+            .collect::<Vec<_>>()
+            .join("; ")
     }
 }
 
@@ -62,18 +80,37 @@ mod tests {
         for (missing, stale, expected) in [
             (names(&[]), None, None),
             (names(&["logs-0001"]), None, Some("logs-0001")),
-            (names(&["logs-0001", "logs-0002"]), None, Some("logs-0001, logs-0002")),
+            (
+                names(&["logs-0001", "logs-0002"]),
+                None,
+                Some("logs-0001, logs-0002"),
+            ),
             (names(&["logs\n"]), None, Some("unnamed")),
             (names(&[]), old, Some("catalog of 12 s ago")),
-            (names(&["logs-0001"]), old, Some("logs-0001, catalog of 12 s ago")),
+            (
+                names(&["logs-0001"]),
+                old,
+                Some("logs-0001, catalog of 12 s ago"),
+            ),
         ] {
             let partial = Partial { missing, stale };
             let headers = partial.header();
-            assert_eq!(headers.get(PARTIAL).and_then(|value| value.to_str().ok()), expected, "{partial:?}");
+            assert_eq!(
+                headers.get(PARTIAL).and_then(|value| value.to_str().ok()),
+                expected,
+                "{partial:?}"
+            );
             assert_eq!(partial.is_whole(), expected.is_none(), "{partial:?}");
-            assert_eq!(partial.message().is_empty(), expected.is_none(), "{partial:?}");
+            assert_eq!(
+                partial.message().is_empty(),
+                expected.is_none(),
+                "{partial:?}"
+            );
         }
-        let both = Partial { missing: names(&["logs-0001"]), stale: old };
+        let both = Partial {
+            missing: names(&["logs-0001"]),
+            stale: old,
+        };
         assert_eq!(
             both.message(),
             "the newest rows of logs-0001 are missing, because no leader can be reached; partitions and blocks of the \

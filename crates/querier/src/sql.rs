@@ -14,7 +14,11 @@ use crate::partial::Partial;
 use crate::{Querier, accept, request};
 
 /// Runs the SQL query in the URL parameters.
-pub(crate) async fn get(State(querier): State<Querier>, headers: HeaderMap, uri: Uri) -> Result<Response, ApiError> {
+pub(crate) async fn get(
+    State(querier): State<Querier>,
+    headers: HeaderMap,
+    uri: Uri,
+) -> Result<Response, ApiError> {
     let request = request::form(uri.query().unwrap_or_default().as_bytes())?;
     answer(&querier, &headers, &request.query).await
 }
@@ -25,7 +29,9 @@ pub(crate) async fn post(
     headers: HeaderMap,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Response, ApiError> {
-    let body = body.map_err(|rejection| ApiError::new(rejection.status(), "bad_data", rejection.body_text()))?;
+    let body = body.map_err(|rejection| {
+        ApiError::new(rejection.status(), "bad_data", rejection.body_text())
+    })?;
     let request = request::sql_body(&headers, &body)?;
     answer(&querier, &headers, &request.query).await
 }
@@ -34,16 +40,34 @@ async fn answer(querier: &Querier, headers: &HeaderMap, query: &str) -> Result<R
     let tenants = request::tenants(headers)?;
     let offered = Format::ALL.map(Format::media_type);
     let chosen = accept::choose(headers, &offered);
-    let Some(format) = chosen.and_then(|media| Format::ALL.into_iter().find(|f| f.media_type() == media)) else {
-        let message = format!("Accept names no format that SQL answers in: name one of {}", offered.join(", "));
-        return Err(ApiError::new(StatusCode::NOT_ACCEPTABLE, "bad_data", message));
+    let Some(format) =
+        chosen.and_then(|media| Format::ALL.into_iter().find(|f| f.media_type() == media))
+    else {
+        let message = format!(
+            "Accept names no format that SQL answers in: name one of {}",
+            offered.join(", ")
+        );
+        return Err(ApiError::new(
+            StatusCode::NOT_ACCEPTABLE,
+            "bad_data",
+            message,
+        ));
     };
     let stale = querier.stale();
-    let mixed = if matches!(format, Format::Json | Format::Ndjson) { Mixed::AsJson } else { Mixed::AsText };
+    let mixed = if matches!(format, Format::Json | Format::Ndjson) {
+        Mixed::AsJson
+    } else {
+        Mixed::AsText
+    };
     let mut answer = querier.engine.sql_with(&tenants, query, mixed).await?;
-    // The query may wait long for a permit, so the age of the catalog copy is checked before and after the wait.
-    let partial = Partial { missing: std::mem::take(&mut answer.missing), stale: stale.max(querier.stale()) };
-    let mut encoder = formats::Encoder::new(format, &answer.schema).map_err(QueryError::Internal)?;
+    // The query may wait long for a permit, so the age of the catalog copy is checked before and
+    // after the wait.
+    let partial = Partial {
+        missing: std::mem::take(&mut answer.missing),
+        stale: stale.max(querier.stale()),
+    };
+    let mut encoder =
+        formats::Encoder::new(format, &answer.schema).map_err(QueryError::Internal)?;
     // Until the first bytes are sent, an error can still set the HTTP status.
     let first = match answer.stream.next().await {
         Some(Ok(batch)) => Some(encoder.rows(&batch).map_err(QueryError::Internal)?),

@@ -1,8 +1,8 @@
 //! Tempo's `/api/traces/{id}` and `/api/v2/traces/{id}`.
 //!
-//! The JSON is OTLP's, with ids in hex. v1 returns `{"resourceSpans":[...]}`. As protobuf, v1 returns `tempopb.Trace`,
-//! and v2 wraps that in field 1 of `tempopb.TraceByIDResponse`. Both mark a partial trace with a header, and v2 also
-//! sets its status.
+//! The JSON is OTLP's, with ids in hex. v1 returns `{"resourceSpans":[...]}`. As protobuf, v1
+//! returns `tempopb.Trace`, and v2 wraps that in field 1 of `tempopb.TraceByIDResponse`. Both mark
+//! a partial trace with a header, and v2 also sets its status.
 
 use axum::extract::{Path, RawQuery, State};
 use axum::response::{IntoResponse, Response};
@@ -50,12 +50,25 @@ pub(crate) async fn v2(
     let found = find(&querier, &headers, &id, query.as_deref()).await?;
     found
         .answer(move |trace, message| {
-            let (status, name) = if message.is_empty() { (COMPLETE, "COMPLETE") } else { (PARTIAL, "PARTIAL") };
+            let (status, name) = if message.is_empty() {
+                (COMPLETE, "COMPLETE")
+            } else {
+                (PARTIAL, "PARTIAL")
+            };
             match format {
-                PROTOBUF => protobuf(TraceByIdResponse { trace: Some(trace), status, message }.encode_to_vec()),
-                _ => {
-                    json_body(r#"{"trace":"#, &trace, &format!(r#","status":"{name}","message":{}}}"#, json!(message)))
-                }
+                PROTOBUF => protobuf(
+                    TraceByIdResponse {
+                        trace: Some(trace),
+                        status,
+                        message,
+                    }
+                    .encode_to_vec(),
+                ),
+                _ => json_body(
+                    r#"{"trace":"#,
+                    &trace,
+                    &format!(r#","status":"{name}","message":{}}}"#, json!(message)),
+                ),
             }
         })
         .await
@@ -86,7 +99,11 @@ impl Found {
             .flat_map(|group| &group.scope_spans)
             .map(|scope| 32 * scope.spans.len())
             .sum();
-        Ok((headers, written(size, move || write(self.trace, message)).await?).into_response())
+        Ok((
+            headers,
+            written(size, move || write(self.trace, message)).await?,
+        )
+            .into_response())
     }
 }
 
@@ -107,7 +124,8 @@ const PARTIAL: i32 = 1;
 
 fn format(headers: &HeaderMap) -> Result<&'static str, ApiError> {
     accept::choose(headers, &[JSON, PROTOBUF]).ok_or_else(|| {
-        let message = format!("Accept names no format that traces come in: name {JSON} or {PROTOBUF}");
+        let message =
+            format!("Accept names no format that traces come in: name {JSON} or {PROTOBUF}");
         ApiError::new(StatusCode::NOT_ACCEPTABLE, "bad_data", message)
     })
 }
@@ -134,38 +152,66 @@ pub(crate) async fn find(
     let time = time_range(query.unwrap_or_default())?;
     let stale = querier.stale();
     let answer = querier.engine.trace(&tenants, trace_id, time).await?;
-    let partial = Partial { missing: answer.missing, stale: stale.max(querier.stale()) };
+    let partial = Partial {
+        missing: answer.missing,
+        stale: stale.max(querier.stale()),
+    };
     match answer.trace {
-        Some(trace) => Ok(Found { trace, partial, is_cut: answer.is_cut }),
-        None if partial.is_whole() => {
-            Err(ApiError::new(StatusCode::NOT_FOUND, "not_found", format!("there is no trace with the id {id}")))
-        }
+        Some(trace) => Ok(Found {
+            trace,
+            partial,
+            is_cut: answer.is_cut,
+        }),
+        None if partial.is_whole() => Err(ApiError::new(
+            StatusCode::NOT_FOUND,
+            "not_found",
+            format!("there is no trace with the id {id}"),
+        )),
         None => {
-            let message = format!("no span of the trace was found, but {}: try again", partial.message());
-            Err(ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", message))
+            let message = format!(
+                "no span of the trace was found, but {}: try again",
+                partial.message()
+            );
+            Err(ApiError::new(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "unavailable",
+                message,
+            ))
         }
     }
 }
 
-/// Parses a trace id of 1 to 32 hex digits. Short ids are padded with zeros on the left, as Tempo does.
+/// Parses a trace id of 1 to 32 hex digits. Short ids are padded with zeros on the left, as Tempo
+/// does.
 fn trace_id(text: &str) -> Result<[u8; 16], ApiError> {
-    let digits = !text.is_empty() && text.len() <= 32 && text.bytes().all(|b| b.is_ascii_hexdigit());
-    let number = digits.then(|| u128::from_str_radix(text, 16).ok()).flatten();
-    number
-        .map(u128::to_be_bytes)
-        .ok_or_else(|| ApiError::bad(format!("the trace id is {text:?}: it has 1 to 32 hexadecimal digits")))
+    let digits =
+        !text.is_empty() && text.len() <= 32 && text.bytes().all(|b| b.is_ascii_hexdigit());
+    let number = digits
+        .then(|| u128::from_str_radix(text, 16).ok())
+        .flatten();
+    number.map(u128::to_be_bytes).ok_or_else(|| {
+        ApiError::bad(format!(
+            "the trace id is {text:?}: it has 1 to 32 hexadecimal digits"
+        ))
+    })
 }
 
-/// Converts `start` and `end` from Unix seconds to nanoseconds. Returns `None` unless both are given.
+/// Converts `start` and `end` from Unix seconds to nanoseconds. Returns `None` unless both are
+/// given.
 fn time_range(query: &str) -> Result<Option<(i64, i64)>, ApiError> {
     let parameter = |name: &str| -> Result<Option<i64>, ApiError> {
         let mut values = query.split('&').filter_map(|pair| pair.split_once('='));
-        let Some((_, text)) = values.rfind(|(key, _)| *key == name) else { return Ok(None) };
-        let seconds: i64 =
-            text.parse().map_err(|_| ApiError::bad(format!("{name} is {text:?}: it is a Unix time in seconds")))?;
+        let Some((_, text)) = values.rfind(|(key, _)| *key == name) else {
+            return Ok(None);
+        };
+        let seconds: i64 = text.parse().map_err(|_| {
+            ApiError::bad(format!("{name} is {text:?}: it is a Unix time in seconds"))
+        })?;
         Ok(Some(seconds.saturating_mul(1_000_000_000)))
     };
-    Ok(parameter("start")?.zip(parameter("end")?).filter(|(start, end)| start <= end && *end > 0))
+    Ok(parameter("start")?
+        .zip(parameter("end")?)
+        .filter(|(start, end)| start <= end && *end > 0))
 }
 
 #[cfg(test)]
@@ -181,7 +227,11 @@ mod tests {
         assert_eq!(trace_id("1A").unwrap(), one);
         assert_eq!(trace_id(&"f".repeat(32)).unwrap(), [255; 16]);
         for bad in ["", "xyz", "+1", "1a ", &"f".repeat(33)] {
-            assert_eq!(trace_id(bad).unwrap_err().status(), StatusCode::BAD_REQUEST, "{bad}");
+            assert_eq!(
+                trace_id(bad).unwrap_err().status(),
+                StatusCode::BAD_REQUEST,
+                "{bad}"
+            );
         }
     }
 
@@ -190,7 +240,10 @@ mod tests {
         assert_eq!(time_range("").unwrap(), None);
         assert_eq!(time_range("start=1").unwrap(), None);
         assert_eq!(time_range("start=0&end=0").unwrap(), None);
-        assert_eq!(time_range("start=1&end=2").unwrap(), Some((1_000_000_000, 2_000_000_000)));
+        assert_eq!(
+            time_range("start=1&end=2").unwrap(),
+            Some((1_000_000_000, 2_000_000_000))
+        );
         assert!(time_range("start=yesterday&end=2").is_err());
     }
 }

@@ -68,7 +68,10 @@ pub struct SeriesLimits {
 
 impl Default for SeriesLimits {
     fn default() -> Self {
-        SeriesLimits { series: 500_000, samples: 50_000_000 }
+        SeriesLimits {
+            series: 500_000,
+            samples: 50_000_000,
+        }
     }
 }
 
@@ -113,8 +116,8 @@ pub struct SqlAnswer {
     pub schema: SchemaRef,
     /// The result rows. Dropping the stream cancels the query.
     pub stream: SendableRecordBatchStream,
-    /// Partitions whose unflushed rows are missing, because their leader was unreachable. Empty if the answer is
-    /// complete.
+    /// Partitions whose unflushed rows are missing, because their leader was unreachable. Empty if
+    /// the answer is complete.
     pub missing: Vec<String>,
 }
 
@@ -135,8 +138,11 @@ pub(crate) struct Missing(Arc<Mutex<Vec<String>>>);
 
 impl Missing {
     pub(crate) fn note(&self, views: &Views) {
-        let missing: BTreeSet<&String> =
-            views.iter().flat_map(|(_, views)| views.values()).flat_map(|view| &view.missing).collect();
+        let missing: BTreeSet<&String> = views
+            .iter()
+            .flat_map(|(_, views)| views.values())
+            .flat_map(|view| &view.missing)
+            .collect();
         *self.0.lock() = missing.into_iter().cloned().collect();
     }
 
@@ -157,7 +163,9 @@ impl Engine {
             cluster,
             directory,
             store,
-            footers: Arc::new(FooterCache::new(options.footer_cache_bytes).with_ranges(options.ranges.clone())),
+            footers: Arc::new(
+                FooterCache::new(options.footer_cache_bytes).with_ranges(options.ranges.clone()),
+            ),
             base: session::base(options.target_partitions),
             limits: Arc::new(Limits::new(&options)),
             metrics_options: Arc::new(options.metrics),
@@ -178,11 +186,19 @@ impl Engine {
         self
     }
 
-    /// Lets the engine work with other queriers. It receives their calls once the door of `peers` is opened.
+    /// Lets the engine work with other queriers. It receives their calls once the door of `peers`
+    /// is opened.
     pub fn with_peers(self, peers: Peers) -> Self {
-        let (store, footers, directory) = (self.store.clone(), self.footers.clone(), self.directory.clone());
+        let (store, footers, directory) = (
+            self.store.clone(),
+            self.footers.clone(),
+            self.directory.clone(),
+        );
         let distribution = Distribution::new(peers, store, footers, directory, &self.limits);
-        Engine { distribution: Some(distribution), ..self }
+        Engine {
+            distribution: Some(distribution),
+            ..self
+        }
     }
 
     /// Returns how long one query may take.
@@ -198,10 +214,10 @@ impl Engine {
         &self.base
     }
 
-    /// Runs an SQL query over these tenants. The permit counts against the first tenant. Errors during reading arrive
-    /// as stream items, which [`QueryError::of_stream`] converts.
-    // Like all query methods, this one is boxed and not generic. Otherwise each calling crate would compile the planner
-    // and DataFusion's generic code again.
+    /// Runs an SQL query over these tenants. The permit counts against the first tenant. Errors
+    /// during reading arrive as stream items, which [`QueryError::of_stream`] converts.
+    // Like all query methods, this one is boxed and not generic. Otherwise each calling crate would
+    // compile the planner and DataFusion's generic code again.
     pub fn sql<'a>(
         self: &'a Arc<Self>,
         tenants: &TenantSet,
@@ -225,15 +241,23 @@ impl Engine {
             let plan: Plan = Box::new(move |lifetime| {
                 let (engine, tenants, statement) = (engine.clone(), of.clone(), statement.clone());
                 let left_out = left_out.clone();
-                Box::pin(async move { engine.execute(&tenants, statement, mixed, &lifetime, &left_out).await })
+                Box::pin(async move {
+                    engine
+                        .execute(&tenants, statement, mixed, &lifetime, &left_out)
+                        .await
+                })
             });
             let stream = self.limits.clone().run(tenants.first(), plan).await?;
-            Ok(SqlAnswer { schema: stream.schema(), stream, missing: missing.take() })
+            Ok(SqlAnswer {
+                schema: stream.schema(),
+                stream,
+                missing: missing.take(),
+            })
         })
     }
 
-    /// Returns all reachable spans of a trace in these tenants. Finding no span while a leader is unreachable is an
-    /// error, because the trace may exist.
+    /// Returns all reachable spans of a trace in these tenants. Finding no span while a leader is
+    /// unreachable is an error, because the trace may exist.
     pub fn trace(
         self: &Arc<Self>,
         tenants: &TenantSet,
@@ -242,14 +266,22 @@ impl Engine {
     ) -> BoxFuture<'_, Result<TraceAnswer, QueryError>> {
         let tenants = tenants.clone();
         Box::pin(async move {
-            let answer = self.ask(tenants, Duration::MAX, move |engine, tenants, missing, lifetime| {
-                Box::pin(async move {
-                    let views = engine.views(&tenants, &[Signal::Traces].into(), &lifetime).await?;
-                    missing.note(&views);
-                    let rows = trace::rows(&engine.parts(&views, Signal::Traces), trace_id, time).await?;
-                    trace::collect(rows, trace_id, engine.limits.memory_bytes, &lifetime).await
-                })
-            });
+            let answer = self.ask(
+                tenants,
+                Duration::MAX,
+                move |engine, tenants, missing, lifetime| {
+                    Box::pin(async move {
+                        let views = engine
+                            .views(&tenants, &[Signal::Traces].into(), &lifetime)
+                            .await?;
+                        missing.note(&views);
+                        let rows =
+                            trace::rows(&engine.parts(&views, Signal::Traces), trace_id, time)
+                                .await?;
+                        trace::collect(rows, trace_id, engine.limits.memory_bytes, &lifetime).await
+                    })
+                },
+            );
             let ((trace, is_cut), missing) = answer.await?.into_parts();
             if trace.is_none() && !missing.is_empty() {
                 let missing = missing.join(", ");
@@ -257,11 +289,16 @@ impl Engine {
                     "no span of the trace was found, but the leaders of {missing} cannot be reached: try again"
                 )));
             }
-            Ok(TraceAnswer { trace, is_cut, missing })
+            Ok(TraceAnswer {
+                trace,
+                is_cut,
+                missing,
+            })
         })
     }
 
-    /// Takes each tenant's views and source. The views can be independent, because no record belongs to two tenants.
+    /// Takes each tenant's views and source. The views can be independent, because no record
+    /// belongs to two tenants.
     pub(crate) async fn views(
         &self,
         tenants: &TenantSet,
@@ -271,9 +308,15 @@ impl Engine {
         let of_tenant = |tenant: &TenantId| {
             let tenant = tenant.clone();
             async move {
-                let views =
-                    View::take(&self.cluster, &*self.directory, &self.leaderless, &tenant, signals, lifetime.left())
-                        .await?;
+                let views = View::take(
+                    &self.cluster,
+                    &*self.directory,
+                    &self.leaderless,
+                    &tenant,
+                    signals,
+                    lifetime.left(),
+                )
+                .await?;
                 Ok::<_, QueryError>((self.source(&tenant), views))
             }
         };
@@ -283,14 +326,24 @@ impl Engine {
     /// Returns the storage clients that read a tenant's rows.
     pub(crate) fn source(&self, tenant: &TenantId) -> Arc<Source> {
         let (store, footers) = (self.store.clone(), self.footers.clone());
-        Arc::new(Source { tenant: tenant.clone(), store, footers })
+        Arc::new(Source {
+            tenant: tenant.clone(),
+            store,
+            footers,
+        })
     }
 
     /// Returns a signal's rows, by tenant.
     pub(crate) fn parts(&self, views: &Views, signal: Signal) -> Vec<Part> {
         let part = |(source, views): &(Arc<Source>, BTreeMap<Signal, Arc<View>>)| {
-            let view = views.get(&signal).cloned().unwrap_or_else(|| Arc::new(View::empty(signal)));
-            Part { source: source.clone(), view }
+            let view = views
+                .get(&signal)
+                .cloned()
+                .unwrap_or_else(|| Arc::new(View::empty(signal)));
+            Part {
+                source: source.clone(),
+                view,
+            }
         };
         views.iter().map(part).collect()
     }

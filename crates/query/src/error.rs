@@ -58,7 +58,9 @@ pub enum QueryError {
     #[error("the query was canceled: nobody waits for its answer any more")]
     Canceled,
     /// Too many queries are running.
-    #[error("{0} queries are running, as many as may at once, and none ended in time: try again later")]
+    #[error(
+        "{0} queries are running, as many as may at once, and none ended in time: try again later"
+    )]
     Busy(usize),
     /// The memory pool of all queries is full. The value is its size in bytes.
     #[error(
@@ -109,7 +111,9 @@ impl QueryError {
     /// Converts a DataFusion planning error. The query is usually at fault.
     pub(crate) fn planning(error: &DataFusionError, limit: usize) -> Self {
         match root(error) {
-            DataFusionError::Execution(_) | DataFusionError::ArrowError(..) => QueryError::Invalid(sentence(error)),
+            DataFusionError::Execution(_) | DataFusionError::ArrowError(..) => {
+                QueryError::Invalid(sentence(error))
+            }
             _ => Self::execution(error, limit),
         }
     }
@@ -117,9 +121,14 @@ impl QueryError {
     /// Converts an error from a remote task, or from the connection to it.
     fn of_another_node(source: &(dyn std::error::Error + Send + Sync + 'static)) -> Self {
         let text = source.to_string();
-        match (distributed::read_wire_error(&text), source.is::<tonic::Status>() || text.starts_with("code: '")) {
+        match (
+            distributed::read_wire_error(&text),
+            source.is::<tonic::Status>() || text.starts_with("code: '"),
+        ) {
             (Some(told), _) => told,
-            (None, true) => QueryError::Unavailable(format!("another querier cannot be reached ({text}): try again")),
+            (None, true) => QueryError::Unavailable(format!(
+                "another querier cannot be reached ({text}): try again"
+            )),
             (None, false) => QueryError::Internal(text),
         }
     }
@@ -131,9 +140,14 @@ impl QueryError {
                 Some(own) => own.clone(),
                 None => Self::of_another_node(source.as_ref()),
             },
-            DataFusionError::ResourcesExhausted(what) => QueryError::Memory { limit, what: consumer(what) },
+            DataFusionError::ResourcesExhausted(what) => QueryError::Memory {
+                limit,
+                what: consumer(what),
+            },
             // The plan that the task waits for was sent to a querier that went away.
-            DataFusionError::Execution(what) if what.starts_with("Worker::execute_task timed-out") => {
+            DataFusionError::Execution(what)
+                if what.starts_with("Worker::execute_task timed-out") =>
+            {
                 QueryError::Unavailable(format!("another querier was not told what to do: {what}"))
             }
             DataFusionError::Execution(what) => QueryError::Execution(what.clone()),
@@ -142,11 +156,17 @@ impl QueryError {
                 QueryError::Internal(format!("a part of the query stopped: {source}"))
             }
             DataFusionError::SchemaError(source, _) => schema_error(source),
-            DataFusionError::SQL(source, _) => QueryError::Invalid(format!("the query is no SQL: {source}")),
+            DataFusionError::SQL(source, _) => {
+                QueryError::Invalid(format!("the query is no SQL: {source}"))
+            }
             DataFusionError::Plan(what) => QueryError::Invalid(plan_error(what)),
-            DataFusionError::NotImplemented(what) => QueryError::Invalid(format!("not supported: {what}")),
+            DataFusionError::NotImplemented(what) => {
+                QueryError::Invalid(format!("not supported: {what}"))
+            }
             DataFusionError::Configuration(what) => QueryError::Invalid(what.clone()),
-            DataFusionError::Collection(errors) if !errors.is_empty() => Self::execution(&errors[0], limit),
+            DataFusionError::Collection(errors) if !errors.is_empty() => {
+                Self::execution(&errors[0], limit)
+            }
             _ => QueryError::Internal(sentence(error)),
         }
     }
@@ -159,7 +179,9 @@ impl From<RpcError> for QueryError {
                 QueryError::Internal(format!("reading a tail failed: {error}"))
             }
             RpcErrorKind::StaleWatermark => QueryError::Moved(error.message),
-            _ => QueryError::Unavailable(format!("a partition's leader cannot be reached ({error}): try again")),
+            _ => QueryError::Unavailable(format!(
+                "a partition's leader cannot be reached ({error}): try again"
+            )),
         }
     }
 }
@@ -180,14 +202,23 @@ impl From<bonghwa_timeseries::Error> for QueryError {
         match error {
             Error::Parse(_) | Error::Params(_) => QueryError::Invalid(error.to_string()),
             Error::Execution(_) => QueryError::Execution(error.to_string()),
-            Error::Limit { what, reached, limit } => {
+            Error::Limit {
+                what,
+                reached,
+                limit,
+            } => {
                 let key = match what {
                     "samples" => "query.max_samples",
                     "series" => "query.max_series",
                     // The limit of points follows from the memory limit.
                     _ => "query.memory_bytes",
                 };
-                QueryError::Limit { what, reached, limit, key }
+                QueryError::Limit {
+                    what,
+                    reached,
+                    limit,
+                    key,
+                }
             }
             Error::Crowded(limit) => QueryError::Crowded(limit),
             Error::Canceled => QueryError::Canceled,
@@ -212,10 +243,12 @@ fn root(error: &DataFusionError) -> &DataFusionError {
             None => error,
         },
         DataFusionError::ArrowError(source, _) => match source.as_ref() {
-            arrow_schema::ArrowError::ExternalError(inner) => match inner.downcast_ref::<DataFusionError>() {
-                Some(inner) => root(inner),
-                None => error,
-            },
+            arrow_schema::ArrowError::ExternalError(inner) => {
+                match inner.downcast_ref::<DataFusionError>() {
+                    Some(inner) => root(inner),
+                    None => error,
+                }
+            }
             _ => error,
         },
         _ => error,
@@ -233,7 +266,9 @@ fn first_line(text: &str) -> String {
 /// Returns the name of the operator whose allocation failed.
 fn consumer(what: &str) -> String {
     let line = first_line(what);
-    let named = line.split_once("failed for ").and_then(|(_, rest)| rest.split([' ', ':']).next());
+    let named = line
+        .split_once("failed for ")
+        .and_then(|(_, rest)| rest.split([' ', ':']).next());
     named.map_or(line.clone(), |name| {
         format!(
             "{} asked for more",
@@ -247,12 +282,19 @@ fn plan_error(what: &str) -> String {
     if let Some((_, rest)) = what.split_once("Function '")
         && let Some((name, _)) = rest.split_once("' failed to match any signature")
     {
-        return format!("{name} cannot take what it is given: text becomes a number by TRY_CAST(... AS DOUBLE)");
+        return format!(
+            "{name} cannot take what it is given: text becomes a number by TRY_CAST(... AS DOUBLE)"
+        );
     }
-    match what.strip_prefix("table '").and_then(|rest| rest.split_once("' not found")) {
+    match what
+        .strip_prefix("table '")
+        .and_then(|rest| rest.split_once("' not found"))
+    {
         Some((name, _)) => {
             let name = name.rsplit('.').next().unwrap_or(name);
-            format!("there is no table {name:?}: the tables are logs, spans (also called traces) and metrics")
+            format!(
+                "there is no table {name:?}: the tables are logs, spans (also called traces) and metrics"
+            )
         }
         None => what.to_owned(),
     }
@@ -260,7 +302,10 @@ fn plan_error(what: &str) -> String {
 
 fn schema_error(error: &SchemaError) -> QueryError {
     match error {
-        SchemaError::FieldNotFound { field, valid_fields } => QueryError::NoColumn {
+        SchemaError::FieldNotFound {
+            field,
+            valid_fields,
+        } => QueryError::NoColumn {
             name: field.flat_name(),
             near: suggestions::names(&field.name, valid_fields.iter().map(|f| f.name.as_str())),
         },

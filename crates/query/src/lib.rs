@@ -37,7 +37,9 @@ pub use loki::live::{Positions, Round};
 pub use loki::scan::{Read, Scanned};
 pub use prometheus::api::{Cardinality, MetadataByName, SeriesQuery};
 pub use prometheus::samples::SeriesSamples;
-pub use prometheus::series::{Counts, Exemplar, Exemplars, Metadata, MetricsOptions, Promoted, PushUp};
+pub use prometheus::series::{
+    Counts, Exemplar, Exemplars, Metadata, MetricsOptions, Promoted, PushUp,
+};
 pub use range::results_cache::Caching;
 pub use range::tenants::of_tenant;
 pub use sql::statement::{MAX_QUERY_BYTES, check_sql};

@@ -33,36 +33,66 @@ const CONCURRENT_READS: usize = 8;
 type Rows = BoxStream<'static, Result<RecordBatch, QueryError>>;
 
 /// Returns a trace's rows, and possibly others. The hint is in Unix nanoseconds, both inclusive.
-pub(crate) async fn rows(parts: &[Part], trace_id: [u8; 16], hint: Option<(i64, i64)>) -> Result<Rows, QueryError> {
-    let mut predicate = Predicate { trace_ids: Some(vec![trace_id]), ..Default::default() };
+pub(crate) async fn rows(
+    parts: &[Part],
+    trace_id: [u8; 16],
+    hint: Option<(i64, i64)>,
+) -> Result<Rows, QueryError> {
+    let mut predicate = Predicate {
+        trace_ids: Some(vec![trace_id]),
+        ..Default::default()
+    };
     if let Some((start, end)) = hint {
-        (predicate.min_time, predicate.max_time) = (start.saturating_sub(SLACK), end.saturating_add(SLACK));
+        (predicate.min_time, predicate.max_time) =
+            (start.saturating_sub(SLACK), end.saturating_add(SLACK));
     }
-    let columns = Vec::from_iter(base_columns(Signal::Traces).iter().map(|column| Column::Base(column.name)));
-    let plans = parts.iter().map(|part| plan::plan(&part.source, &part.view, columns.clone(), predicate.clone(), true));
+    let columns = Vec::from_iter(
+        base_columns(Signal::Traces)
+            .iter()
+            .map(|column| Column::Base(column.name)),
+    );
+    let plans = parts.iter().map(|part| {
+        plan::plan(
+            &part.source,
+            &part.view,
+            columns.clone(),
+            predicate.clone(),
+            true,
+        )
+    });
     let mut reads = Vec::new();
     for plan in try_join_all(plans).await?.into_iter().map(Arc::new) {
         for unit in plan::share_out(&plan.units, 1).into_iter().flatten() {
             let plan = plan.clone();
-            reads.push(stream::once(async move { scan::open(&plan, &unit).await }).try_flatten().boxed());
+            reads.push(
+                stream::once(async move { scan::open(&plan, &unit).await })
+                    .try_flatten()
+                    .boxed(),
+            );
         }
     }
-    Ok(stream::iter(reads).flatten_unordered(CONCURRENT_READS).map_err(|error| QueryError::of_stream(&error)).boxed())
+    Ok(stream::iter(reads)
+        .flatten_unordered(CONCURRENT_READS)
+        .map_err(|error| QueryError::of_stream(&error))
+        .boxed())
 }
 
 fn hex(id: &[u8]) -> String {
     id.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Builds the trace from the scanned rows, unless the query is canceled. The trace is `None` if there are no spans.
-/// Also returns whether the trace was cut to fit into memory.
+/// Builds the trace from the scanned rows, unless the query is canceled. The trace is `None` if
+/// there are no spans. Also returns whether the trace was cut to fit into memory.
 pub(crate) async fn collect(
     mut rows: Rows,
     trace_id: [u8; 16],
     memory_bytes: usize,
     lifetime: &Lifetime,
 ) -> Result<(Option<TracesData>, bool), QueryError> {
-    let mut trace = Trace { id: hex(&trace_id), ..Default::default() };
+    let mut trace = Trace {
+        id: hex(&trace_id),
+        ..Default::default()
+    };
     let mut bytes = 0;
     while let Some(batch) = rows.try_next().await? {
         if bytes > memory_bytes {
@@ -112,30 +142,44 @@ impl Trace {
     /// Returns the group of spans of a row's resource and scope.
     fn place(&mut self, columns: &Columns<'_>, row: usize) -> Result<&mut ScopeSpans, QueryError> {
         let out = &mut self.out;
-        let resource = *self.resources.entry(columns.resource(row)?).or_insert_with_key(|source| {
-            out.push(resource_spans(source));
-            out.len() - 1
-        });
+        let resource = *self
+            .resources
+            .entry(columns.resource(row)?)
+            .or_insert_with_key(|source| {
+                out.push(resource_spans(source));
+                out.len() - 1
+            });
         let groups = &mut self.out[resource].scope_spans;
-        let scope = *self.scopes.entry((resource, columns.scope(row)?)).or_insert_with_key(|(_, source)| {
-            groups.push(scope_spans(source));
-            groups.len() - 1
-        });
+        let scope = *self
+            .scopes
+            .entry((resource, columns.scope(row)?))
+            .or_insert_with_key(|(_, source)| {
+                groups.push(scope_spans(source));
+                groups.len() - 1
+            });
         Ok(&mut groups[scope])
     }
 
     fn finish(mut self) -> Option<TracesData> {
-        let start = |group: &ScopeSpans| group.spans.first().map_or(0, |span| span.start_time_unix_nano);
+        let start = |group: &ScopeSpans| {
+            group
+                .spans
+                .first()
+                .map_or(0, |span| span.start_time_unix_nano)
+        };
         for resource in &mut self.out {
             for group in &mut resource.scope_spans {
-                group
-                    .spans
-                    .sort_by(|a, b| (a.start_time_unix_nano, &a.span_id).cmp(&(b.start_time_unix_nano, &b.span_id)));
+                group.spans.sort_by(|a, b| {
+                    (a.start_time_unix_nano, &a.span_id).cmp(&(b.start_time_unix_nano, &b.span_id))
+                });
             }
             resource.scope_spans.sort_by_key(start);
         }
-        self.out.sort_by_key(|resource| resource.scope_spans.first().map_or(0, start));
-        (!self.out.is_empty()).then_some(TracesData { resource_spans: self.out })
+        self.out
+            .sort_by_key(|resource| resource.scope_spans.first().map_or(0, start));
+        (!self.out.is_empty()).then_some(TracesData {
+            resource_spans: self.out,
+        })
     }
 }
 
@@ -150,7 +194,10 @@ impl<'a> Columns<'a> {
         name: &str,
         cast: impl Fn(&'a dyn Array) -> Option<&'a T>,
     ) -> Result<&'a T, QueryError> {
-        let column = self.batch.column_by_name(name).and_then(|column| cast(column.as_ref()));
+        let column = self
+            .batch
+            .column_by_name(name)
+            .and_then(|column| cast(column.as_ref()));
         column.ok_or_else(|| QueryError::Internal(format!("the spans lack the column {name}")))
     }
 
@@ -159,18 +206,25 @@ impl<'a> Columns<'a> {
     }
 
     fn count(&self, name: &str, row: usize) -> Result<u32, QueryError> {
-        let column: &Int32Array = self.column(name, |column| column.as_primitive_opt::<Int32Type>())?;
+        let column: &Int32Array =
+            self.column(name, |column| column.as_primitive_opt::<Int32Type>())?;
         Ok(column.value(row) as u32)
     }
 
     fn time(&self, name: &str) -> Result<&'a TimestampNanosecondArray, QueryError> {
-        self.column(name, |column| column.as_primitive_opt::<TimestampNanosecondType>())
+        self.column(name, |column| {
+            column.as_primitive_opt::<TimestampNanosecondType>()
+        })
     }
 
     /// Returns a row's value in a text column, or an empty string if it has no value.
     fn text_of(&self, name: &str, row: usize) -> Result<String, QueryError> {
         let column = self.text(name)?;
-        Ok(if column.is_null(row) { String::new() } else { column.value(row).to_owned() })
+        Ok(if column.is_null(row) {
+            String::new()
+        } else {
+            column.value(row).to_owned()
+        })
     }
 
     fn resource(&self, row: usize) -> Result<Source, QueryError> {
@@ -195,11 +249,17 @@ impl<'a> Columns<'a> {
     fn span(&self, row: usize) -> Result<(Span, usize), QueryError> {
         let text = |name: &str| -> Result<&str, QueryError> {
             let column = self.text(name)?;
-            Ok(if column.is_null(row) { "" } else { column.value(row) })
+            Ok(if column.is_null(row) {
+                ""
+            } else {
+                column.value(row)
+            })
         };
         let count = |name: &str| self.count(name, row);
-        let time = |name: &str| -> Result<u64, QueryError> { Ok(self.time(name)?.value(row) as u64) };
-        let (attribute_text, event_text, link_text) = (text("attributes")?, text("events")?, text("links")?);
+        let time =
+            |name: &str| -> Result<u64, QueryError> { Ok(self.time(name)?.value(row) as u64) };
+        let (attribute_text, event_text, link_text) =
+            (text("attributes")?, text("events")?, text("links")?);
         let status = Status {
             code: number_of(&STATUS_CODES, text("status_code")?),
             message: text("status_message")?.to_owned(),
@@ -223,14 +283,24 @@ impl<'a> Columns<'a> {
             // Grafana fails on a span without a status.
             status: Some(status),
         };
-        Ok((span, 400 + 3 * (attribute_text.len() + event_text.len() + link_text.len())))
+        Ok((
+            span,
+            400 + 3 * (attribute_text.len() + event_text.len() + link_text.len()),
+        ))
     }
 }
 
 fn resource_spans((resource, schema_url, dropped): &Source) -> ResourceSpans {
-    let resource =
-        Resource { attributes: attributes(resource), dropped_attributes_count: *dropped, ..Default::default() };
-    ResourceSpans { resource: Some(resource), schema_url: schema_url.clone(), ..Default::default() }
+    let resource = Resource {
+        attributes: attributes(resource),
+        dropped_attributes_count: *dropped,
+        ..Default::default()
+    };
+    ResourceSpans {
+        resource: Some(resource),
+        schema_url: schema_url.clone(),
+        ..Default::default()
+    }
 }
 
 fn scope_spans((name, version, text, schema_url, dropped): &ScopeSource) -> ScopeSpans {
@@ -240,7 +310,11 @@ fn scope_spans((name, version, text, schema_url, dropped): &ScopeSource) -> Scop
         attributes: attributes(text),
         dropped_attributes_count: *dropped,
     };
-    ScopeSpans { scope: Some(scope), schema_url: schema_url.clone(), ..Default::default() }
+    ScopeSpans {
+        scope: Some(scope),
+        schema_url: schema_url.clone(),
+        ..Default::default()
+    }
 }
 
 type Object = serde_json::Map<String, serde_json::Value>;
@@ -271,24 +345,41 @@ fn link(object: &Object) -> Link {
 
 fn natural(object: &Object, key: &str) -> u64 {
     let value = object.get(key);
-    value.and_then(|v| v.as_u64().or_else(|| v.as_i64().map(|v| v as u64))).unwrap_or(0)
+    value
+        .and_then(|v| v.as_u64().or_else(|| v.as_i64().map(|v| v as u64)))
+        .unwrap_or(0)
 }
 
 fn string<'a>(object: &'a Object, key: &str) -> &'a str {
-    object.get(key).and_then(serde_json::Value::as_str).unwrap_or_default()
+    object
+        .get(key)
+        .and_then(serde_json::Value::as_str)
+        .unwrap_or_default()
 }
 
 fn inner_attributes(object: &Object) -> Vec<KeyValue> {
-    let map = object.get("attributes").and_then(serde_json::Value::as_object);
-    map.into_iter().flatten().map(|(key, value)| key_value(key.clone(), json::parse_value(value))).collect()
+    let map = object
+        .get("attributes")
+        .and_then(serde_json::Value::as_object);
+    map.into_iter()
+        .flatten()
+        .map(|(key, value)| key_value(key.clone(), json::parse_value(value)))
+        .collect()
 }
 
 fn attributes(text: &str) -> Vec<KeyValue> {
-    json::parse_object(text).into_iter().map(|(key, value)| key_value(key, value)).collect()
+    json::parse_object(text)
+        .into_iter()
+        .map(|(key, value)| key_value(key, value))
+        .collect()
 }
 
 fn key_value(key: String, value: Value) -> KeyValue {
-    KeyValue { key, value: Some(any_value(value)), ..Default::default() }
+    KeyValue {
+        key,
+        value: Some(any_value(value)),
+        ..Default::default()
+    }
 }
 
 fn any_value(value: Value) -> AnyValue {
@@ -300,9 +391,14 @@ fn any_value(value: Value) -> AnyValue {
         Value::Double(v) => Some(V::DoubleValue(v)),
         Value::Bool(v) => Some(V::BoolValue(v)),
         Value::Bytes(v) => Some(V::BytesValue(v)),
-        Value::Array(items) => Some(V::ArrayValue(ArrayValue { values: items.into_iter().map(any_value).collect() })),
+        Value::Array(items) => Some(V::ArrayValue(ArrayValue {
+            values: items.into_iter().map(any_value).collect(),
+        })),
         Value::Map(entries) => {
-            let values = entries.into_iter().map(|(key, value)| key_value(key, value)).collect();
+            let values = entries
+                .into_iter()
+                .map(|(key, value)| key_value(key, value))
+                .collect();
             Some(V::KvlistValue(KeyValueList { values }))
         }
     };
@@ -317,5 +413,8 @@ fn number_of(names: &[&str], name: &str) -> i32 {
 fn bytes(hex: &str) -> Vec<u8> {
     let digit = |c: u8| (c as char).to_digit(16).map(|d| d as u8);
     let pairs = hex.as_bytes().chunks_exact(2);
-    pairs.map(|pair| Some(digit(pair[0])? << 4 | digit(pair[1])?)).collect::<Option<_>>().unwrap_or_default()
+    pairs
+        .map(|pair| Some(digit(pair[0])? << 4 | digit(pair[1])?))
+        .collect::<Option<_>>()
+        .unwrap_or_default()
 }

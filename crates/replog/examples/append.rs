@@ -1,5 +1,6 @@
-//! Measures the throughput, sync rate and latency of appends, while trimming the logs as a partition would. Usage:
-//! `cargo run --release -p bonghwa-replog --example append -- [groups] [writers] [entry KiB] [seconds] [voters]`
+//! Measures the throughput, sync rate and latency of appends, while trimming the logs as a
+//! partition would. Usage: `cargo run --release -p bonghwa-replog --example append -- [groups]
+//! [writers] [entry KiB] [seconds] [voters]`
 #![allow(clippy::unwrap_used, clippy::disallowed_methods)]
 
 use std::collections::BTreeMap;
@@ -8,8 +9,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bonghwa_replog::{
-    BoxError, Group, GroupOptions, Host, HostOptions, LocalNetwork, Payload, Snapshot, StateMachine, Store,
-    StoreOptions,
+    BoxError, Group, GroupOptions, Host, HostOptions, LocalNetwork, Payload, Snapshot,
+    StateMachine, Store, StoreOptions,
 };
 use bytes::Bytes;
 
@@ -24,7 +25,10 @@ impl StateMachine for Count {
     }
 
     fn snapshot(&self) -> Result<Snapshot, BoxError> {
-        Ok(Snapshot { position: self.0.load(Ordering::Relaxed).saturating_sub(64), data: Bytes::new() })
+        Ok(Snapshot {
+            position: self.0.load(Ordering::Relaxed).saturating_sub(64),
+            data: Bytes::new(),
+        })
     }
 
     fn restore(&self, position: u64, _data: Bytes) -> Result<(), BoxError> {
@@ -35,14 +39,17 @@ impl StateMachine for Count {
 
 #[tokio::main]
 async fn main() {
-    let mut args = std::env::args().skip(1).map(|arg| arg.parse::<u64>().unwrap());
+    let mut args = std::env::args()
+        .skip(1)
+        .map(|arg| arg.parse::<u64>().unwrap());
     let groups = args.next().unwrap_or(6);
     let writers = args.next().unwrap_or(4);
     let kib = args.next().unwrap_or(256);
     let seconds = args.next().unwrap_or(5);
     let voters = args.next().unwrap_or(1);
 
-    let dir = tempfile::tempdir_in(std::env::var("BENCH_DIR").unwrap_or_else(|_| ".".to_owned())).unwrap();
+    let dir = tempfile::tempdir_in(std::env::var("BENCH_DIR").unwrap_or_else(|_| ".".to_owned()))
+        .unwrap();
     let network = LocalNetwork::new();
     let mut hosts = Vec::new();
     for id in 1..=voters {
@@ -51,7 +58,8 @@ async fn main() {
         network.attach(&host);
         hosts.push(host);
     }
-    let members: BTreeMap<u64, String> = (1..=voters).map(|id| (id, format!("node-{id}"))).collect();
+    let members: BTreeMap<u64, String> =
+        (1..=voters).map(|id| (id, format!("node-{id}"))).collect();
     let mut all: Vec<Vec<Arc<Group>>> = Vec::new();
     for i in 0..groups {
         let options = GroupOptions {
@@ -63,14 +71,19 @@ async fn main() {
         };
         let mut replicas = Vec::new();
         for host in &hosts {
-            let opened = host.open_group(options.clone(), Arc::new(Count::default())).await;
+            let opened = host
+                .open_group(options.clone(), Arc::new(Count::default()))
+                .await;
             replicas.push(opened.unwrap());
         }
         all.push(replicas);
     }
     let mut leaders = Vec::new();
     for replicas in &all {
-        let leader = replicas[0].wait_leader(Duration::from_secs(30)).await.unwrap();
+        let leader = replicas[0]
+            .wait_leader(Duration::from_secs(30))
+            .await
+            .unwrap();
         leaders.push(replicas[leader as usize - 1].clone());
     }
     println!("{groups} groups lead; resident {} MB", resident_mb());
@@ -156,7 +169,17 @@ fn resident_mb() -> u64 {
 /// User and system time of this process, from Linux's /proc.
 fn cpu_seconds() -> f64 {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    let fields: Vec<&str> = stat.rsplit(')').next().unwrap_or("").split_whitespace().collect();
-    let ticks = |at: usize| fields.get(at).and_then(|f| f.parse::<f64>().ok()).unwrap_or(0.0);
+    let fields: Vec<&str> = stat
+        .rsplit(')')
+        .next()
+        .unwrap_or("")
+        .split_whitespace()
+        .collect();
+    let ticks = |at: usize| {
+        fields
+            .get(at)
+            .and_then(|f| f.parse::<f64>().ok())
+            .unwrap_or(0.0)
+    };
     (ticks(11) + ticks(12)) / 100.0
 }

@@ -1,5 +1,5 @@
-//! Encodes the basic types that this crate stores or sends: little-endian numbers, length-prefixed bytes, and
-//! openraft's identifiers.
+//! Encodes the basic types that this crate stores or sends: little-endian numbers, length-prefixed
+//! bytes, and openraft's identifiers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -83,7 +83,11 @@ impl Reader {
     }
 
     fn need(&self, len: usize) -> Result<(), Malformed> {
-        if self.0.len() < len { Err(Malformed::Short) } else { Ok(()) }
+        if self.0.len() < len {
+            Err(Malformed::Short)
+        } else {
+            Ok(())
+        }
     }
 
     pub fn log_id(&mut self) -> Result<LogId, Malformed> {
@@ -94,14 +98,21 @@ impl Reader {
     }
 
     pub fn log_id_opt(&mut self) -> Result<Option<LogId>, Malformed> {
-        Ok(if self.flag("log id")? { Some(self.log_id()?) } else { None })
+        Ok(if self.flag("log id")? {
+            Some(self.log_id()?)
+        } else {
+            None
+        })
     }
 
     pub fn vote(&mut self) -> Result<Vote, Malformed> {
         let term = self.u64()?;
         let node_id = self.u64()?;
         let committed = self.flag("vote")?;
-        Ok(Vote { leader_id: LeaderId { term, node_id }, committed })
+        Ok(Vote {
+            leader_id: LeaderId { term, node_id },
+            committed,
+        })
     }
 
     pub fn membership(&mut self) -> Result<Membership, Malformed> {
@@ -116,7 +127,8 @@ impl Reader {
         let mut nodes = BTreeMap::new();
         for _ in 0..self.u32()? {
             let id = self.u64()?;
-            let addr = String::from_utf8(self.bytes()?.into()).map_err(|_| Malformed::Value("address"))?;
+            let addr =
+                String::from_utf8(self.bytes()?.into()).map_err(|_| Malformed::Value("address"))?;
             nodes.insert(id, Node { addr });
         }
         if configs.is_empty() && nodes.is_empty() {
@@ -134,7 +146,8 @@ impl Reader {
 /// Appends values to a buffer in the format that [`Reader`] reads.
 pub(crate) trait Write: BufMut {
     fn put_bytes_with_len(&mut self, bytes: &[u8]) {
-        // The length fits in 32 bits, because the limit on bytes in flight keeps payloads far below 4 GiB.
+        // The length fits in 32 bits, because the limit on bytes in flight keeps payloads far below
+        // 4 GiB.
         self.put_u32_le(bytes.len() as u32);
         self.put_slice(bytes);
     }
@@ -186,14 +199,27 @@ mod tests {
     use super::*;
 
     fn membership() -> Membership {
-        let nodes = BTreeMap::from([(1, Node::new("a:1")), (2, Node::new("b:2")), (3, Node::new(""))]);
+        let nodes = BTreeMap::from([
+            (1, Node::new("a:1")),
+            (2, Node::new("b:2")),
+            (3, Node::new("")),
+        ]);
         Membership::new(vec![BTreeSet::from([1, 2]), BTreeSet::from([2])], nodes).unwrap()
     }
 
     #[test]
     fn round_trips() {
-        let id = LogId::new(LeaderId { term: 7, node_id: 3 }, 99);
-        let vote = Vote { leader_id: id.leader_id, committed: true };
+        let id = LogId::new(
+            LeaderId {
+                term: 7,
+                node_id: 3,
+            },
+            99,
+        );
+        let vote = Vote {
+            leader_id: id.leader_id,
+            committed: true,
+        };
         let mut out = Vec::new();
         out.put_log_id_opt(&Some(id));
         out.put_log_id_opt(&None);
@@ -206,8 +232,14 @@ mod tests {
         assert_eq!(reader.log_id_opt().unwrap(), Some(id));
         assert_eq!(reader.log_id_opt().unwrap(), None);
         assert_eq!(reader.vote().unwrap(), vote);
-        assert_eq!(reader.stored_membership().unwrap(), StoredMembership::new(Some(id), membership()));
-        assert_eq!(reader.stored_membership().unwrap(), StoredMembership::default());
+        assert_eq!(
+            reader.stored_membership().unwrap(),
+            StoredMembership::new(Some(id), membership())
+        );
+        assert_eq!(
+            reader.stored_membership().unwrap(),
+            StoredMembership::default()
+        );
         assert_eq!(reader.bytes().unwrap(), "tail");
         reader.end().unwrap();
     }
@@ -218,14 +250,24 @@ mod tests {
         out.put_stored_membership(&StoredMembership::new(None, membership()));
         for len in 0..out.len() {
             let mut reader = Reader::new(Bytes::copy_from_slice(&out[..len]));
-            assert_eq!(reader.stored_membership().unwrap_err(), Malformed::Short, "{len}");
+            assert_eq!(
+                reader.stored_membership().unwrap_err(),
+                Malformed::Short,
+                "{len}"
+            );
         }
     }
 
     #[test]
     fn versions() {
         assert_eq!(Reader::new(Bytes::from_static(&[1])).version(1), Ok(1));
-        assert_eq!(Reader::new(Bytes::from_static(&[2])).version(1), Err(Malformed::Version(2, 1)));
-        assert_eq!(Reader::new(Bytes::from_static(&[0])).version(1), Err(Malformed::Version(0, 1)));
+        assert_eq!(
+            Reader::new(Bytes::from_static(&[2])).version(1),
+            Err(Malformed::Version(2, 1))
+        );
+        assert_eq!(
+            Reader::new(Bytes::from_static(&[0])).version(1),
+            Err(Malformed::Version(0, 1))
+        );
     }
 }

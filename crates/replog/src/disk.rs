@@ -1,5 +1,6 @@
-//! The storage interface, implemented by segment files and by a simulated disk. A disk holds one family (the log
-//! entries by position) per Raft group, and a key-value table for state such as votes. A batch changes both at once.
+//! The storage interface, implemented by segment files and by a simulated disk. A disk holds one
+//! family (the log entries by position) per Raft group, and a key-value table for state such as
+//! votes. A batch changes both at once.
 
 use std::sync::Arc;
 
@@ -16,8 +17,8 @@ pub(crate) enum DiskError {
     Failed(String),
 }
 
-/// Reads from a disk, and makes the rare changes that must be durable immediately. An entry's key is its position as
-/// eight big-endian bytes. Writes are readable before they are synced.
+/// Reads from a disk, and makes the rare changes that must be durable immediately. An entry's key
+/// is its position as eight big-endian bytes. Writes are readable before they are synced.
 pub(crate) trait Disk: Send + Sync + 'static {
     /// Returns the sorted names of all families. A family holds the entries of one Raft group.
     fn families(&self) -> Result<Vec<String>, DiskError>;
@@ -40,7 +41,8 @@ pub(crate) trait Disk: Send + Sync + 'static {
     /// Returns the key and the encoded bytes of the family's last entry.
     fn last(&self, family: &str) -> Result<Option<(Vec<u8>, Bytes)>, DiskError>;
 
-    /// Calls `visit` with the key and encoded bytes of each entry in `start..end`, in order, until it returns false.
+    /// Calls `visit` with the key and encoded bytes of each entry in `start..end`, in order, until
+    /// it returns false.
     fn scan(
         &self,
         family: &str,
@@ -60,8 +62,8 @@ pub(crate) trait Batch {
     /// Deletes the entries in `start..end`, so that new entries can take their positions.
     fn delete_entries(&mut self, family: &str, start: u64, end: u64);
 
-    /// Marks the entries in `from..=upto` as no longer needed. They are never read again, but may stay on disk until
-    /// their space is cheap to reclaim.
+    /// Marks the entries in `from..=upto` as no longer needed. They are never read again, but may
+    /// stay on disk until their space is cheap to reclaim.
     fn trim(&mut self, family: &Arc<str>, from: u64, upto: u64);
 
     /// Stores a family's commit position. This is a hint for the next start and may be lost.

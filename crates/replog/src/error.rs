@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use crate::NodeId;
 
-/// Why an operation on the log failed. The error is cheap to clone, so that every waiting caller can get a copy.
+/// Why an operation on the log failed. The error is cheap to clone, so that every waiting caller
+/// can get a copy.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Error {
-    /// This node does not lead the group. Send the entry to the named leader. If no leader is named, retry later.
+    /// This node does not lead the group. Send the entry to the named leader. If no leader is
+    /// named, retry later.
     #[error("group {group}: this node does not lead it; {}", describe_leader(.leader))]
     NotLeader {
         /// The name of the Raft group.
@@ -26,9 +28,11 @@ pub enum Error {
         /// How long the call waited.
         after: Duration,
     },
-    /// The leader changed during the append, so the entry may or may not be stored. A caller that retries must tolerate
-    /// a duplicate.
-    #[error("group {group}: the leader changed during the append; the entry may or may not be stored")]
+    /// The leader changed during the append, so the entry may or may not be stored. A caller that
+    /// retries must tolerate a duplicate.
+    #[error(
+        "group {group}: the leader changed during the append; the entry may or may not be stored"
+    )]
     Uncertain {
         /// The name of the Raft group.
         group: String,
@@ -48,7 +52,9 @@ pub enum Error {
         message: String,
     },
     /// Another process is using the log's directory.
-    #[error("{place}: another process uses it: stop that one, or give this one a directory of its own")]
+    #[error(
+        "{place}: another process uses it: stop that one, or give this one a directory of its own"
+    )]
     InUse {
         /// The path of the log's directory.
         place: String,
@@ -63,7 +69,8 @@ pub enum Error {
         /// A description of the damage.
         message: String,
     },
-    /// The requested entry was trimmed from the log, because the durable snapshot already includes it.
+    /// The requested entry was trimmed from the log, because the durable snapshot already includes
+    /// it.
     #[error("group {group}: position {position} is trimmed; the log starts at {first}")]
     Trimmed {
         /// The name of the Raft group.
@@ -124,8 +131,8 @@ pub enum Error {
 }
 
 impl Error {
-    /// Returns whether the same call can succeed later, here or at the leader. An append that failed with
-    /// [`Error::Timeout`] or [`Error::Uncertain`] may have been stored nevertheless.
+    /// Returns whether the same call can succeed later, here or at the leader. An append that
+    /// failed with [`Error::Timeout`] or [`Error::Uncertain`] may have been stored nevertheless.
     pub fn is_retryable(&self) -> bool {
         match self {
             Self::NotLeader { .. }
@@ -147,11 +154,18 @@ impl Error {
     }
 
     pub(crate) fn storage(place: &str, message: impl ToString) -> Self {
-        Self::Storage { place: place.to_owned(), message: message.to_string() }
+        Self::Storage {
+            place: place.to_owned(),
+            message: message.to_string(),
+        }
     }
 
     pub(crate) fn corrupt(place: &str, position: Option<u64>, message: impl ToString) -> Self {
-        Self::Corrupt { place: place.to_owned(), position, message: message.to_string() }
+        Self::Corrupt {
+            place: place.to_owned(),
+            position,
+            message: message.to_string(),
+        }
     }
 }
 

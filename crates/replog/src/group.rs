@@ -42,7 +42,8 @@ pub struct Appended {
 pub struct GroupStatus {
     /// The group's name.
     pub name: String,
-    /// The position of the log's first entry. For an empty log, the position that the next entry will get.
+    /// The position of the log's first entry. For an empty log, the position that the next entry
+    /// will get.
     pub first_position: u64,
     /// The position of the log's last entry, or 0 if the log never had an entry.
     pub last_position: u64,
@@ -88,14 +89,23 @@ impl Group {
         self.node
     }
 
-    /// Claims disk space for an append of this size. Appends without a claim may use the disk's reserve.
+    /// Claims disk space for an append of this size. Appends without a claim may use the disk's
+    /// reserve.
     pub fn claim_disk(&self, bytes: usize) -> Option<crate::Claim> {
-        self.store.space.as_ref().map_or(Some(crate::Claim::UNBOUNDED), |space| space.claim(bytes as u64))
+        self.store
+            .space
+            .as_ref()
+            .map_or(Some(crate::Claim::UNBOUNDED), |space| {
+                space.claim(bytes as u64)
+            })
     }
 
     /// Returns whether the disk is so full that logs should be trimmed now.
     pub fn disk_is_full(&self) -> bool {
-        self.store.space.as_ref().is_some_and(|space| space.is_full())
+        self.store
+            .space
+            .as_ref()
+            .is_some_and(|space| space.is_full())
     }
 
     #[allow(clippy::too_many_arguments)] // Only `Host::start` calls this, and it has all these values at hand.
@@ -133,15 +143,16 @@ impl Group {
 
     /// Appends an entry. Resolves when it is synced on a quorum of the members and applied here.
     ///
-    /// Only the leader can append. Around an election, the call waits briefly instead of reporting that there is no
-    /// leader. Dropping the future does not cancel the append.
+    /// Only the leader can append. Around an election, the call waits briefly instead of reporting
+    /// that there is no leader. Dropping the future does not cancel the append.
     pub async fn append(&self, payload: Payload) -> Result<Appended, Error> {
         if let Some(error) = self.log.failure() {
             return Err(error);
         }
         let kib = (payload.bytes.len() / 1024 + 1).min(self.room_total as usize) as u32;
         let append = async {
-            // Acquiring cannot fail, because the semaphore is never closed. After a shutdown, the write itself fails.
+            // Acquiring cannot fail, because the semaphore is never closed. After a shutdown, the
+            // write itself fails.
             let _room = self.room.acquire_many(kib).await;
             self.write(payload).await
         };
@@ -151,20 +162,30 @@ impl Group {
         }
     }
 
-    /// Reads applied entries from a position on, up to `max_bytes`. Returns at least one entry, except at the end of
-    /// the log. Raft's internal entries are left out, so positions may have gaps. Position 0 means the oldest untrimmed
-    /// entry. Works on every node.
-    pub async fn read_from(&self, position: u64, max_bytes: usize) -> Result<Vec<(u64, Bytes)>, Error> {
+    /// Reads applied entries from a position on, up to `max_bytes`. Returns at least one entry,
+    /// except at the end of the log. Raft's internal entries are left out, so positions may have
+    /// gaps. Position 0 means the oldest untrimmed entry. Works on every node.
+    pub async fn read_from(
+        &self,
+        position: u64,
+        max_bytes: usize,
+    ) -> Result<Vec<(u64, Bytes)>, Error> {
         let end = self.log.applied_end();
         let mut next = position;
         loop {
             let first = self.log.ends().0.map_or(0, |id| id.index + 1);
             if next < first && position > 0 {
-                return Err(Error::Trimmed { group: self.name().to_owned(), position, first });
+                return Err(Error::Trimmed {
+                    group: self.name().to_owned(),
+                    position,
+                    first,
+                });
             }
             next = next.max(first);
             let entries = log_storage::read(&self.log, next, end, max_bytes).await?;
-            let Some(last) = entries.last() else { return Ok(Vec::new()) };
+            let Some(last) = entries.last() else {
+                return Ok(Vec::new());
+            };
             next = last.log_id.index + 1;
             let payloads: Vec<(u64, Bytes)> = entries
                 .into_iter()
@@ -179,25 +200,39 @@ impl Group {
         }
     }
 
-    /// Takes a snapshot of the state machine and makes it durable. Then deletes the log entries up to `watermark`, but
-    /// only those that the snapshot covers.
+    /// Takes a snapshot of the state machine and makes it durable. Then deletes the log entries up
+    /// to `watermark`, but only those that the snapshot covers.
     ///
-    /// A partition's snapshot must cover only entries whose flush is committed to the catalog, because a follower that
-    /// returns after the trim gets the snapshot instead of those entries. The call trims only this node's log.
+    /// A partition's snapshot must cover only entries whose flush is committed to the catalog,
+    /// because a follower that returns after the trim gets the snapshot instead of those entries.
+    /// The call trims only this node's log.
     pub async fn trim(&self, watermark: u64) -> Result<(), Error> {
         if let Some(error) = self.log.failure() {
             return Err(error);
         }
         let _one = self.trimming.lock().await;
-        let Some(covered) = self.applier.prepare_snapshot().await? else { return Ok(()) };
-        self.raft.trigger().snapshot().await.map_err(|e| self.fatal(e))?;
-        self.wait(Some(self.append_timeout), "a snapshot", |m| m.snapshot.is_some_and(|id| id.index >= covered.index))
-            .await?;
+        let Some(covered) = self.applier.prepare_snapshot().await? else {
+            return Ok(());
+        };
+        self.raft
+            .trigger()
+            .snapshot()
+            .await
+            .map_err(|e| self.fatal(e))?;
+        self.wait(Some(self.append_timeout), "a snapshot", |m| {
+            m.snapshot.is_some_and(|id| id.index >= covered.index)
+        })
+        .await?;
         let upto = watermark.min(covered.index);
-        self.raft.trigger().purge_log(upto).await.map_err(|e| self.fatal(e))
+        self.raft
+            .trigger()
+            .purge_log(upto)
+            .await
+            .map_err(|e| self.fatal(e))
     }
 
-    /// Returns the last position applied on this node, including Raft's internal entries, or 0 if there is none.
+    /// Returns the last position applied on this node, including Raft's internal entries, or 0 if
+    /// there is none.
     pub fn applied(&self) -> u64 {
         self.log.applied_end().saturating_sub(1)
     }
@@ -207,14 +242,16 @@ impl Group {
         self.applier.watermark()
     }
 
-    /// Waits until all entries committed before this node started are applied. A follower waits only for those that
-    /// were in its own log at startup.
+    /// Waits until all entries committed before this node started are applied. A follower waits
+    /// only for those that were in its own log at startup.
     pub async fn wait_replayed(&self) -> Result<(), Error> {
         let at_open = self.last_at_open;
         self.wait(None, "the replay", move |m| {
-            // Once an entry of the current term is applied, all earlier commits are too. Do not wait for entries that a
-            // new leader truncated.
-            let current = m.last_applied.filter(|id| id.leader_id.term == m.current_term);
+            // Once an entry of the current term is applied, all earlier commits are too. Do not
+            // wait for entries that a new leader truncated.
+            let current = m
+                .last_applied
+                .filter(|id| id.leader_id.term == m.current_term);
             let target = at_open.min(m.last_log_index);
             m.current_leader.is_some() && current.is_some_and(|id| Some(id.index) >= target)
         })
@@ -224,7 +261,10 @@ impl Group {
 
     /// Waits until a position is applied on this node.
     pub async fn wait_applied(&self, position: u64, timeout: Duration) -> Result<(), Error> {
-        self.wait(Some(timeout), "applying", |m| m.last_applied.is_some_and(|id| id.index >= position)).await?;
+        self.wait(Some(timeout), "applying", |m| {
+            m.last_applied.is_some_and(|id| id.index >= position)
+        })
+        .await?;
         Ok(())
     }
 
@@ -232,7 +272,8 @@ impl Group {
     pub async fn failed(&self) -> Error {
         let stored = self.store.core().progress.failed.notified();
         tokio::pin!(stored);
-        // Subscribe to failure notifications before checking for a failure, so that a failure in between is not missed.
+        // Subscribe to failure notifications before checking for a failure, so that a failure in
+        // between is not missed.
         stored.as_mut().enable();
         if let Some(known) = self.log.failure() {
             return known;
@@ -267,31 +308,36 @@ impl Group {
             term: metrics.current_term,
             log_bytes: self.log.bytes(),
             tail_bytes: self.log.tail_bytes() as u64,
-            members: members.map(|(node, id)| (*node, id.map_or(0, |id| id.index))).collect(),
+            members: members
+                .map(|(node, id)| (*node, id.map_or(0, |id| id.index)))
+                .collect(),
             failure: self.log.failure(),
         }
     }
 
-    /// Transfers leadership if this node leads, then stops the group on this node. The log stays on disk.
+    /// Transfers leadership if this node leads, then stops the group on this node. The log stays on
+    /// disk.
     pub async fn shutdown(&self) -> Result<(), Error> {
         if let Some(registry) = self.registry.upgrade() {
             self.hand_over().await;
             registry.remove(self.name());
         }
         let stopped = self.raft.shutdown().await;
-        // Ignore a failure to save the commit position, which is only a hint for the next start. The store has already
-        // reported the error.
+        // Ignore a failure to save the commit position, which is only a hint for the next start.
+        // The store has already reported the error.
         let _ = self.log.flush_committed().await;
         self.store.close_log(self.name());
-        stopped.map_err(|_| Error::Panicked { group: self.name().to_owned() })
+        stopped.map_err(|_| Error::Panicked {
+            group: self.name().to_owned(),
+        })
     }
 
     pub(crate) fn raft(&self) -> &Raft {
         &self.raft
     }
 
-    /// Initializes a new group if this node is its founder, the member with the lowest id. If this node is the only
-    /// member, it also takes leadership.
+    /// Initializes a new group if this node is its founder, the member with the lowest id. If this
+    /// node is the only member, it also takes leadership.
     pub(crate) async fn join(
         self: &Arc<Self>,
         members: &BTreeMap<NodeId, String>,
@@ -304,25 +350,37 @@ impl Group {
             self.found_in_the_founders_stead(members.clone());
         }
         if members.len() == 1 && (found || self.last_at_open.is_some()) {
-            self.raft.trigger().elect(false).await.map_err(|e| self.fatal(e))?;
+            self.raft
+                .trigger()
+                .elect(false)
+                .await
+                .map_err(|e| self.fatal(e))?;
         }
         Ok(())
     }
 
     async fn found(&self, members: &BTreeMap<NodeId, String>) -> Result<(), Error> {
-        let nodes: BTreeMap<NodeId, Node> = members.iter().map(|(id, addr)| (*id, Node::new(addr))).collect();
+        let nodes: BTreeMap<NodeId, Node> = members
+            .iter()
+            .map(|(id, addr)| (*id, Node::new(addr)))
+            .collect();
         match self.raft.initialize(nodes).await {
-            // Ignore `NotAllowed`: another member has already initialized the group and sent entries to this node.
+            // Ignore `NotAllowed`: another member has already initialized the group and sent
+            // entries to this node.
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
             Err(RaftError::APIError(InitializeError::NotInMembers(e))) => {
-                Err(Error::InvalidOption { option: "members", message: e.to_string() })
+                Err(Error::InvalidOption {
+                    option: "members",
+                    message: e.to_string(),
+                })
             }
             Err(RaftError::Fatal(e)) => Err(self.fatal(e)),
         }
     }
 
-    /// Initializes the group after a delay, in case the founder (the member with the lowest id) is down. Each member
-    /// uses a different delay. Two members can safely both initialize the group, since they use the same member list.
+    /// Initializes the group after a delay, in case the founder (the member with the lowest id) is
+    /// down. Each member uses a different delay. Two members can safely both initialize the group,
+    /// since they use the same member list.
     fn found_in_the_founders_stead(self: &Arc<Self>, members: BTreeMap<NodeId, String>) {
         let rank = members.keys().position(|id| *id == self.node).unwrap_or(0) as u32;
         let patience = self.leader_wait * 3 * rank.max(1);
@@ -351,47 +409,70 @@ impl Group {
         loop {
             let error = match self.raft.client_write(payload.clone()).await {
                 Ok(written) => {
-                    return Ok(Appended { position: written.log_id.index, response: written.data });
+                    return Ok(Appended {
+                        position: written.log_id.index,
+                        response: written.data,
+                    });
                 }
                 Err(error) => error,
             };
             match error {
                 RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
                     self.wait_to_lead(forward).await?;
-                    // openraft rejected the entry although its metrics name this node as leader. Either the metrics are
-                    // ahead of its internal state, or this node has lost contact with a quorum. Retry with pauses until
-                    // the leader is clear.
+                    // openraft rejected the entry although its metrics name this node as leader.
+                    // Either the metrics are ahead of its internal state, or this node has lost
+                    // contact with a quorum. Retry with pauses until the leader is clear.
                     if started.elapsed() >= self.leader_wait {
-                        return Err(Error::NotLeader { group: self.name().to_owned(), leader: None });
+                        return Err(Error::NotLeader {
+                            group: self.name().to_owned(),
+                            leader: None,
+                        });
                     }
                     seam::sleep(pause).await;
                     pause = (pause * 2).min(LONGEST_PAUSE);
                 }
                 RaftError::APIError(_) => {
-                    return Err(Error::Uncertain { group: self.name().to_owned() });
+                    return Err(Error::Uncertain {
+                        group: self.name().to_owned(),
+                    });
                 }
                 RaftError::Fatal(e) => return Err(self.fatal(e)),
             }
         }
     }
 
-    /// Waits for the result of a current or recent election. Returns `Ok` if this node wins, so that the caller can
-    /// retry its append. Otherwise returns an error that names the leader, if one is known.
+    /// Waits for the result of a current or recent election. Returns `Ok` if this node wins, so
+    /// that the caller can retry its append. Otherwise returns an error that names the leader, if
+    /// one is known.
     async fn wait_to_lead(&self, forward: ForwardToLeader<TypeConfig>) -> Result<(), Error> {
-        let not_leader = |leader| Error::NotLeader { group: self.name().to_owned(), leader };
+        let not_leader = |leader| Error::NotLeader {
+            group: self.name().to_owned(),
+            leader,
+        };
         if let Some(leader) = forward.leader_id.filter(|leader| *leader != self.node) {
-            let addr = forward.leader_node.map(|node| node.addr).unwrap_or_default();
+            let addr = forward
+                .leader_node
+                .map(|node| node.addr)
+                .unwrap_or_default();
             return Err(not_leader(Some((leader, addr))));
         }
-        let known = |m: &Metrics| m.current_leader.is_some_and(|l| l != self.node) || m.state == ServerState::Leader;
-        let metrics = match self.wait(Some(self.leader_wait), "an election", known).await {
+        let known = |m: &Metrics| {
+            m.current_leader.is_some_and(|l| l != self.node) || m.state == ServerState::Leader
+        };
+        let metrics = match self
+            .wait(Some(self.leader_wait), "an election", known)
+            .await
+        {
             Err(Error::Timeout { .. }) => return Err(not_leader(None)),
             other => other?,
         };
         match metrics.current_leader.filter(|leader| *leader != self.node) {
             None => Ok(()),
             Some(leader) => {
-                let addr = metrics.membership_config.get_node(&leader).map(|node| node.addr.clone());
+                let addr = metrics
+                    .membership_config
+                    .get_node(&leader)
+                    .map(|node| node.addr.clone());
                 Err(not_leader(Some((leader, addr.unwrap_or_default()))))
             }
         }
@@ -405,7 +486,11 @@ impl Group {
     ) -> Result<Metrics, Error> {
         // A failed group's metrics no longer change, so stop waiting.
         let met_or_failed = |m: &Metrics| condition(m) || m.running_state.is_err();
-        let waited = self.raft.wait(timeout).metrics(met_or_failed, waiting_for).await;
+        let waited = self
+            .raft
+            .wait(timeout)
+            .metrics(met_or_failed, waiting_for)
+            .await;
         match waited {
             Ok(metrics) => match metrics.running_state.clone() {
                 Ok(()) => Ok(metrics),
@@ -417,7 +502,11 @@ impl Group {
     }
 
     fn timeout(&self, waiting_for: &'static str, after: Duration) -> Error {
-        Error::Timeout { group: self.name().to_owned(), waiting_for, after }
+        Error::Timeout {
+            group: self.name().to_owned(),
+            waiting_for,
+            after,
+        }
     }
 }
 

@@ -32,7 +32,8 @@ pub(crate) enum StateKey {
 impl StateKey {
     pub const ALL: [Self; 4] = [Self::Vote, Self::Committed, Self::Purged, Self::Snapshot];
 
-    /// Builds the database key: the group's name, a NUL byte (which no name contains), and one letter.
+    /// Builds the database key: the group's name, a NUL byte (which no name contains), and one
+    /// letter.
     pub fn of(self, group: &str) -> Vec<u8> {
         [group.as_bytes(), self.suffix()].concat()
     }
@@ -62,7 +63,8 @@ struct State {
     committed_unsaved: bool,
     /// The last entry that is deleted because a snapshot covers it.
     purged: Option<LogId>,
-    /// The position at which the log starts, even if it is empty: the position after `purged`, or 0 in a new log.
+    /// The position at which the log starts, even if it is empty: the position after `purged`, or 0
+    /// in a new log.
     first: u64,
     /// The last entry, or `purged` if there is none.
     last: Option<LogId>,
@@ -84,7 +86,8 @@ impl State {
     }
 
     fn evict(&mut self) {
-        self.tail.evict_before(self.flushed_end.min(self.applied_end));
+        self.tail
+            .evict_before(self.flushed_end.min(self.applied_end));
     }
 }
 
@@ -98,13 +101,20 @@ impl GroupLog {
         };
         let damaged = |what: &str, e| Error::corrupt(name, None, format!("{what}: {e}"));
         let log_id = |key, what| -> Result<Option<LogId>, Error> {
-            stored(key)?.map(|mut r| r.log_id()).transpose().map_err(|e| damaged(what, e))
+            stored(key)?
+                .map(|mut r| r.log_id())
+                .transpose()
+                .map_err(|e| damaged(what, e))
         };
-        let vote = stored(StateKey::Vote)?.map(|mut r| r.vote()).transpose().map_err(|e| damaged("vote", e))?;
+        let vote = stored(StateKey::Vote)?
+            .map(|mut r| r.vote())
+            .transpose()
+            .map_err(|e| damaged("vote", e))?;
         let committed = log_id(StateKey::Committed, "committed position")?;
         let purged = log_id(StateKey::Purged, "trim point")?;
         let last = find_last(disk, name, purged)?;
-        // The commit position may have reached the disk before its entry did. If so, lower it to the last entry.
+        // The commit position may have reached the disk before its entry did. If so, lower it to
+        // the last entry.
         let ahead = committed.is_some_and(|id| last.is_none_or(|last| last.index < id.index));
         let committed = if ahead { last } else { committed };
         check_covered(disk, name, purged)?;
@@ -123,8 +133,16 @@ impl GroupLog {
             epoch: 0,
         };
         let known = (state.next() - state.first) as usize;
-        let state = State { sizes: VecDeque::from(vec![0; known]), ..state };
-        Ok(Self { name: name.into(), core, state: Mutex::new(state), failure: OnceLock::new() })
+        let state = State {
+            sizes: VecDeque::from(vec![0; known]),
+            ..state
+        };
+        Ok(Self {
+            name: name.into(),
+            core,
+            state: Mutex::new(state),
+            failure: OnceLock::new(),
+        })
     }
 
     pub fn state_key(&self, key: StateKey) -> Vec<u8> {
@@ -177,7 +195,11 @@ impl GroupLog {
         error
     }
 
-    pub fn append(self: &Arc<Self>, entries: Vec<Entry>, done: IOFlushed<TypeConfig>) -> io::Result<()> {
+    pub fn append(
+        self: &Arc<Self>,
+        entries: Vec<Entry>,
+        done: IOFlushed<TypeConfig>,
+    ) -> io::Result<()> {
         let mut state = self.state.lock();
         for entry in &entries {
             let index = entry.log_id.index;
@@ -195,7 +217,12 @@ impl GroupLog {
         }
         let epoch = state.epoch;
         drop(state);
-        self.core.send(Request::Append { log: self.clone(), epoch, entries, done })
+        self.core.send(Request::Append {
+            log: self.clone(),
+            epoch,
+            entries,
+            done,
+        })
     }
 
     /// Records that all entries up to a position are on disk.
@@ -247,11 +274,16 @@ impl GroupLog {
     pub fn purge(self: &Arc<Self>, upto: LogId) -> io::Result<()> {
         let mut state = self.state.lock();
         let from = state.first;
-        if state.purged.is_some_and(|purged| upto.index <= purged.index) {
+        if state
+            .purged
+            .is_some_and(|purged| upto.index <= purged.index)
+        {
             return Ok(());
         }
         for _ in from..=upto.index {
-            let Some(len) = state.sizes.pop_front() else { break };
+            let Some(len) = state.sizes.pop_front() else {
+                break;
+            };
             state.bytes -= u64::from(len);
         }
         state.tail.drop_through(upto.index);
@@ -283,12 +315,19 @@ impl GroupLog {
 
     pub fn take_unsaved_committed(&self) -> Option<LogId> {
         let mut state = self.state.lock();
-        if std::mem::take(&mut state.committed_unsaved) { state.committed } else { None }
+        if std::mem::take(&mut state.committed_unsaved) {
+            state.committed
+        } else {
+            None
+        }
     }
 
-    /// Writes the commit position to disk, so that after a restart the node need not wait to learn it from a leader.
+    /// Writes the commit position to disk, so that after a restart the node need not wait to learn
+    /// it from a leader.
     pub async fn flush_committed(self: &Arc<Self>) -> io::Result<()> {
-        let Some(committed) = self.take_unsaved_committed() else { return Ok(()) };
+        let Some(committed) = self.take_unsaved_committed() else {
+            return Ok(());
+        };
         let mut value = Vec::new();
         value.put_log_id(&committed);
         self.put(StateKey::Committed, value).await
@@ -301,7 +340,10 @@ impl GroupLog {
 
     /// Returns the last durable snapshot.
     pub fn snapshot(&self) -> Result<Option<RaftSnapshot>, Error> {
-        let Some(value) = read_state(self.core.disk.as_ref(), &self.name, StateKey::Snapshot)? else { return Ok(None) };
+        let Some(value) = read_state(self.core.disk.as_ref(), &self.name, StateKey::Snapshot)?
+        else {
+            return Ok(None);
+        };
         match stored_snapshot::decode(value) {
             Ok(snapshot) => Ok(Some(snapshot)),
             Err(e) => Err(self.fail(Error::corrupt(&self.name, None, format!("snapshot: {e}")))),
@@ -311,7 +353,12 @@ impl GroupLog {
     async fn put(self: &Arc<Self>, key: StateKey, value: Vec<u8>) -> io::Result<()> {
         let (done, synced) = oneshot::channel();
         let log = self.clone();
-        self.core.send(Request::Put { log, key, value, done })?;
+        self.core.send(Request::Put {
+            log,
+            key,
+            value,
+            done,
+        })?;
         match synced.await {
             Ok(result) => result,
             Err(_) => Err(io::Error::other("the store is shut down")),
@@ -327,9 +374,11 @@ impl GroupLog {
         let entries = self.read(index, index + 1, usize::MAX)?;
         match entries.first() {
             Some(entry) => Ok(entry.log_id),
-            None => {
-                Err(Error::Trimmed { group: self.name.to_string(), position: index, first: self.state.lock().first })
-            }
+            None => Err(Error::Trimmed {
+                group: self.name.to_string(),
+                position: index,
+                first: self.state.lock().first,
+            }),
         }
     }
 
@@ -340,8 +389,8 @@ impl GroupLog {
         start < end.min(state.next()) && state.tail.first().is_none_or(|first| start < first)
     }
 
-    /// Reads the existing entries in `start..end`, up to `max_bytes` but at least one. May block on disk I/O if
-    /// [`is_on_disk`](Self::is_on_disk) is true.
+    /// Reads the existing entries in `start..end`, up to `max_bytes` but at least one. May block on
+    /// disk I/O if [`is_on_disk`](Self::is_on_disk) is true.
     pub fn read(&self, start: u64, end: u64, max_bytes: usize) -> Result<Vec<Entry>, Error> {
         let mut bytes = 0;
         let mut entries: Vec<Entry> = Vec::new();
@@ -362,14 +411,16 @@ impl GroupLog {
                 }
                 return Ok(entries);
             }
-            // Copy the in-memory entries while holding the lock, because they may be evicted afterwards.
+            // Copy the in-memory entries while holding the lock, because they may be evicted
+            // afterwards.
             entries.extend(state.tail.range(in_tail, end).cloned());
             (start, end, in_tail, state.epoch)
         };
         let mut found = self.read_disk(start, in_tail, max_bytes, &mut bytes)?;
         let reached = start + found.len() as u64;
         if reached < in_tail && bytes <= max_bytes {
-            // The range existed when the read began. Unless it was trimmed or truncated since, the log has a gap.
+            // The range existed when the read began. Unless it was trimmed or truncated since, the
+            // log has a gap.
             let state = self.state.lock();
             if state.epoch == epoch && reached >= state.first && reached < end {
                 drop(state);
@@ -387,44 +438,58 @@ impl GroupLog {
         Ok(found)
     }
 
-    /// Reads consecutive entries from disk, and adds their sizes to `bytes`. Stops when `bytes` exceeds `max_bytes`, so
-    /// the caller can compare the two to see whether the limit ended the read.
-    fn read_disk(&self, start: u64, end: u64, max_bytes: usize, bytes: &mut usize) -> Result<Vec<Entry>, Error> {
+    /// Reads consecutive entries from disk, and adds their sizes to `bytes`. Stops when `bytes`
+    /// exceeds `max_bytes`, so the caller can compare the two to see whether the limit ended the
+    /// read.
+    fn read_disk(
+        &self,
+        start: u64,
+        end: u64,
+        max_bytes: usize,
+        bytes: &mut usize,
+    ) -> Result<Vec<Entry>, Error> {
         let mut entries: Vec<Entry> = Vec::new();
         let mut expected = start;
         let mut damage = None;
-        let scanned = self.core.disk.scan(&self.name, start, end, &mut |key, value| {
-            if key != expected.to_be_bytes() {
-                return false;
-            }
-            *bytes += value.len();
-            if *bytes > max_bytes && !entries.is_empty() {
-                return false;
-            }
-            match record::decode(expected, Bytes::copy_from_slice(value)) {
-                Ok(entry) => entries.push(entry),
-                Err(e) => {
-                    damage = Some(e);
+        let scanned = self
+            .core
+            .disk
+            .scan(&self.name, start, end, &mut |key, value| {
+                if key != expected.to_be_bytes() {
                     return false;
                 }
-            }
-            self.learn_size(expected, value.len());
-            expected += 1;
-            true
-        });
+                *bytes += value.len();
+                if *bytes > max_bytes && !entries.is_empty() {
+                    return false;
+                }
+                match record::decode(expected, Bytes::copy_from_slice(value)) {
+                    Ok(entry) => entries.push(entry),
+                    Err(e) => {
+                        damage = Some(e);
+                        return false;
+                    }
+                }
+                self.learn_size(expected, value.len());
+                expected += 1;
+                true
+            });
         if let Some(damage) = damage {
             return Err(self.fail(Error::corrupt(&self.name, Some(expected), damage)));
         }
         match scanned {
             Ok(()) => Ok(entries),
-            Err(DiskError::NoFamily) => Err(Error::ShutDown { group: self.name.to_string() }),
+            Err(DiskError::NoFamily) => Err(Error::ShutDown {
+                group: self.name.to_string(),
+            }),
             Err(e) => Err(self.fail(Error::storage(&self.name, e))),
         }
     }
 
     fn learn_size(&self, index: u64, len: usize) {
         let mut state = self.state.lock();
-        let Some(at) = index.checked_sub(state.first) else { return };
+        let Some(at) = index.checked_sub(state.first) else {
+            return;
+        };
         if let Some(size) = state.sizes.get_mut(at as usize).filter(|size| **size == 0) {
             *size = len as u32;
             state.bytes += len as u64;
@@ -433,37 +498,50 @@ impl GroupLog {
 }
 
 fn read_state(disk: &dyn Disk, group: &str, key: StateKey) -> Result<Option<Bytes>, Error> {
-    disk.state(&key.of(group)).map_err(|e| Error::storage(group, e))
+    disk.state(&key.of(group))
+        .map_err(|e| Error::storage(group, e))
 }
 
 /// Checks that the snapshot covers all trimmed entries. If it does not, entries have been lost.
 fn check_covered(disk: &dyn Disk, group: &str, purged: Option<LogId>) -> Result<(), Error> {
     let Some(purged) = purged else { return Ok(()) };
     let snapshot = read_state(disk, group, StateKey::Snapshot)?.map(stored_snapshot::decode);
-    let snapshot = snapshot.transpose().map_err(|e| Error::corrupt(group, None, format!("snapshot: {e}")))?;
+    let snapshot = snapshot
+        .transpose()
+        .map_err(|e| Error::corrupt(group, None, format!("snapshot: {e}")))?;
     let covered = snapshot.and_then(|s| s.meta.last_log_id).map(|id| id.index);
     if covered >= Some(purged.index) {
         return Ok(());
     }
-    let message = format!("the log is trimmed up to {}, the snapshot covers {covered:?}", purged.index);
+    let message = format!(
+        "the log is trimmed up to {}, the snapshot covers {covered:?}",
+        purged.index
+    );
     Err(Error::corrupt(group, None, message))
 }
 
-/// Returns the id of the last entry on disk. Also checks that the log starts right after the last trimmed entry.
+/// Returns the id of the last entry on disk. Also checks that the log starts right after the last
+/// trimmed entry.
 fn find_last(disk: &dyn Disk, group: &str, purged: Option<LogId>) -> Result<Option<LogId>, Error> {
     let storage = |e: DiskError| Error::storage(group, e);
     let position = |key: &[u8]| -> Result<u64, Error> {
-        let key = key.try_into().map_err(|_| Error::corrupt(group, None, "a key of the log"))?;
+        let key = key
+            .try_into()
+            .map_err(|_| Error::corrupt(group, None, "a key of the log"))?;
         Ok(u64::from_be_bytes(key))
     };
     let first = purged.map_or(0, |id| id.index + 1);
-    let Some(key) = disk.first_key(group, first).map_err(storage)? else { return Ok(purged) };
+    let Some(key) = disk.first_key(group, first).map_err(storage)? else {
+        return Ok(purged);
+    };
     let found = position(&key)?;
     if found != first {
         let message = format!("it is missing; the log is trimmed before it and goes on at {found}");
         return Err(Error::corrupt(group, Some(first), message));
     }
-    let Some((key, record)) = disk.last(group).map_err(storage)? else { return Ok(purged) };
+    let Some((key, record)) = disk.last(group).map_err(storage)? else {
+        return Ok(purged);
+    };
     let index = position(&key)?;
     let entry = record::decode(index, record).map_err(|e| Error::corrupt(group, Some(index), e))?;
     Ok(Some(entry.log_id))

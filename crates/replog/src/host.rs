@@ -25,8 +25,8 @@ pub struct Host {
     transport: Arc<dyn Transport>,
     options: HostOptions,
     groups: Arc<Registry>,
-    /// Allows only one group to replay its log at a time. A replay reads up to 64 entries at once, and must leave CPU
-    /// time for other work on a two-core node.
+    /// Allows only one group to replay its log at a time. A replay reads up to 64 entries at once,
+    /// and must leave CPU time for other work on a two-core node.
     replay: Semaphore,
     /// The groups that accept entries even when the disk is full.
     vital: Mutex<HashSet<String>>,
@@ -44,7 +44,12 @@ impl Registry {
 
 impl Host {
     /// Creates a host with no open groups.
-    pub fn new(node_id: NodeId, store: Arc<Store>, transport: Arc<dyn Transport>, options: HostOptions) -> Arc<Self> {
+    pub fn new(
+        node_id: NodeId,
+        store: Arc<Store>,
+        transport: Arc<dyn Transport>,
+        options: HostOptions,
+    ) -> Arc<Self> {
         Arc::new(Self {
             node: node_id,
             store,
@@ -78,9 +83,9 @@ impl Host {
         groups
     }
 
-    /// Opens a group: restores its state machine from the last snapshot, applies later entries known to be committed,
-    /// and joins replication. The remaining entries are applied once there is a leader: see [`Group::wait_replayed`]. A
-    /// sole member becomes leader at once.
+    /// Opens a group: restores its state machine from the last snapshot, applies later entries
+    /// known to be committed, and joins replication. The remaining entries are applied once there
+    /// is a leader: see [`Group::wait_replayed`]. A sole member becomes leader at once.
     pub async fn open_group(
         &self,
         options: GroupOptions,
@@ -88,14 +93,17 @@ impl Host {
     ) -> Result<Arc<Group>, Error> {
         self.options.check()?;
         options.check(self.node)?;
-        self.vital.lock().extend(options.vital.then(|| options.name.clone()));
+        self.vital
+            .lock()
+            .extend(options.vital.then(|| options.name.clone()));
         let alone = options.members.len() == 1;
         let log = self.store.open_log(&options.name, !alone)?;
         match self.start(&options, log, state_machine).await {
             Ok(group) => {
                 self.groups.0.lock().insert(options.name, group.clone());
                 if let Err(error) = group.join(&options.members, options.bootstrap).await {
-                    // Ignore a shutdown error. It would only be a consequence of the join error, which is more useful.
+                    // Ignore a shutdown error. It would only be a consequence of the join error,
+                    // which is more useful.
                     let _ = group.shutdown().await;
                     return Err(error);
                 }
@@ -116,7 +124,8 @@ impl Host {
         self.store.drop_group(name)
     }
 
-    /// Shuts all groups down. Each group that this node leads first transfers leadership to another member.
+    /// Shuts all groups down. Each group that this node leads first transfers leadership to another
+    /// member.
     pub async fn shutdown(&self) -> Result<(), Error> {
         let groups = self.groups();
         let ends = futures::future::join_all(groups.iter().map(|group| group.shutdown())).await;
@@ -124,23 +133,45 @@ impl Host {
     }
 
     /// Answers a message that a [`Transport`] brought from another node.
-    pub async fn handle_rpc(&self, group: &str, kind: RpcKind, body: Bytes) -> Result<Bytes, Error> {
+    pub async fn handle_rpc(
+        &self,
+        group: &str,
+        kind: RpcKind,
+        body: Bytes,
+    ) -> Result<Bytes, Error> {
         let Some(group) = self.group(group) else {
-            return Err(Error::UnknownGroup { group: group.to_owned() });
+            return Err(Error::UnknownGroup {
+                group: group.to_owned(),
+            });
         };
-        let unreadable =
-            |e: crate::codec::Malformed| Error::Message { group: group.name().to_owned(), message: e.to_string() };
+        let unreadable = |e: crate::codec::Malformed| Error::Message {
+            group: group.name().to_owned(),
+            message: e.to_string(),
+        };
         let raft = group.raft();
         Ok(match kind {
             RpcKind::Append => {
-                let (bytes, request) = (body.len() as u64, rpc::AppendRequest::decode(body).map_err(unreadable)?);
-                // Accept Raft's internal entries even on a full disk. A new leader cannot serve reads until its first,
-                // blank entry is committed.
-                let needs_room = request.entries.iter().any(|entry| matches!(entry.payload, Content::Normal(_)))
+                let (bytes, request) = (
+                    body.len() as u64,
+                    rpc::AppendRequest::decode(body).map_err(unreadable)?,
+                );
+                // Accept Raft's internal entries even on a full disk. A new leader cannot serve
+                // reads until its first, blank entry is committed.
+                let needs_room = request
+                    .entries
+                    .iter()
+                    .any(|entry| matches!(entry.payload, Content::Normal(_)))
                     && !self.vital.lock().contains(group.name());
-                let claim = self.store.space.as_ref().filter(|_| needs_room).map(|space| space.claim_last(bytes));
+                let claim = self
+                    .store
+                    .space
+                    .as_ref()
+                    .filter(|_| needs_room)
+                    .map(|space| space.claim_last(bytes));
                 if matches!(claim, Some(None)) {
-                    return Err(Error::DiskFull { group: group.name().to_owned() });
+                    return Err(Error::DiskFull {
+                        group: group.name().to_owned(),
+                    });
                 }
                 let answer = raft.append_entries(request).await;
                 answer.map_err(|e| group.fatal(e.unwrap_fatal()))?.encode()
@@ -157,7 +188,9 @@ impl Host {
             }
             RpcKind::Snapshot => {
                 let request = rpc::SnapshotRequest::decode(body).map_err(unreadable)?;
-                let answer = raft.install_full_snapshot(request.vote, request.snapshot).await;
+                let answer = raft
+                    .install_full_snapshot(request.vote, request.snapshot)
+                    .await;
                 answer.map_err(|e| group.fatal(e))?.encode()
             }
             RpcKind::TransferLeader => {
@@ -181,7 +214,11 @@ impl Host {
             transport: self.transport.clone(),
             addrs: options.members.clone(),
             options: self.options.clone(),
-            commit_linger: if options.prompt_commits { Duration::ZERO } else { self.options.heartbeat },
+            commit_linger: if options.prompt_commits {
+                Duration::ZERO
+            } else {
+                self.options.heartbeat
+            },
         };
         let (_, last) = log.ends();
         let storage = LogStorage::new(log.clone(), self.options.max_message_bytes);
@@ -206,8 +243,8 @@ impl Host {
 }
 
 fn raft_config(group: &str, options: &HostOptions, alone: bool) -> Result<Config, Error> {
-    // A sole member sends no heartbeats, so it can tick more slowly. The ticks of many groups are the main CPU cost of
-    // an idle node.
+    // A sole member sends no heartbeats, so it can tick more slowly. The ticks of many groups are
+    // the main CPU cost of an idle node.
     let slower = if alone { 4 } else { 1 };
     let millis = |duration: Duration| duration.as_millis() as u64 * slower;
     let config = Config {
@@ -218,7 +255,8 @@ fn raft_config(group: &str, options: &HostOptions, alone: bool) -> Result<Config
         election_timeout_min: millis(options.election_min),
         election_timeout_max: millis(options.election_max),
         install_snapshot_timeout: options.snapshot_timeout.as_millis() as u64,
-        // These options limit the number of entries. `LogStorage` also limits each message's size in bytes.
+        // These options limit the number of entries. `LogStorage` also limits each message's size
+        // in bytes.
         max_payload_entries: 256,
         max_append_entries: Some(256),
         api_channel_size: Some(4096),
@@ -228,11 +266,13 @@ fn raft_config(group: &str, options: &HostOptions, alone: bool) -> Result<Config
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         enable_pre_vote: Some(true),
-        // A restarted leader must be elected again. It does not know its commit position until a new term begins.
+        // A restarted leader must be elected again. It does not know its commit position until a
+        // new term begins.
         enable_leader_restore: Some(false),
         ..Config::default()
     };
-    config
-        .validate()
-        .map_err(|e| Error::InvalidOption { option: "heartbeat, election_min, election_max", message: e.to_string() })
+    config.validate().map_err(|e| Error::InvalidOption {
+        option: "heartbeat, election_min, election_max",
+        message: e.to_string(),
+    })
 }

@@ -1,19 +1,20 @@
 //! The replicated log: many small logs (groups) on one disk, each kept by several nodes.
 //!
-//! A node has one [`Store`] and one [`Host`] that runs its groups on it. All groups share the store's segment files,
-//! writer thread and syncs. A simulation uses a [`MemoryDisk`] and a task instead. A [`Group`] is the API that an
-//! ingester uses: append a batch, read from a position, trim to the watermark, and find the leader. Entries are applied
-//! to a [`StateMachine`], such as a partition's head or the metadata.
+//! A node has one [`Store`] and one [`Host`] that runs its groups on it. All groups share the
+//! store's segment files, writer thread and syncs. A simulation uses a [`MemoryDisk`] and a task
+//! instead. A [`Group`] is the API that an ingester uses: append a batch, read from a position,
+//! trim to the watermark, and find the leader. Entries are applied to a [`StateMachine`], such as a
+//! partition's head or the metadata.
 //!
-//! The path of a write:
-//! `Group::append -> openraft -> log_storage -> writer (fsync) -> quorum -> machine -> StateMachine::apply ->
-//! Appended`.
+//! The path of a write: `Group::append -> openraft -> log_storage -> writer (fsync) -> quorum ->
+//! machine -> StateMachine::apply -> Appended`.
 //!
-//! The steps at startup:
-//! `Store::open -> Host::open_group -> StateMachine::restore (snapshot) -> StateMachine::apply (later entries)`.
+//! The steps at startup: `Store::open -> Host::open_group -> StateMachine::restore (snapshot) ->
+//! StateMachine::apply (later entries)`.
 //!
-//! By design, the crate opens no sockets (a [`Transport`] carries opaque bytes) and does not interpret payloads. It
-//! supports neither membership changes (partitions never move) nor sending snapshots in chunks.
+//! By design, the crate opens no sockets (a [`Transport`] carries opaque bytes) and does not
+//! interpret payloads. It supports neither membership changes (partitions never move) nor sending
+//! snapshots in chunks.
 
 mod codec;
 mod disk;

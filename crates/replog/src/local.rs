@@ -1,5 +1,5 @@
-//! A transport between hosts in one process, for tests and for single-node setups. A test can cut the link between two
-//! hosts to simulate a network failure.
+//! A transport between hosts in one process, for tests and for single-node setups. A test can cut
+//! the link between two hosts to simulate a network failure.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Weak};
@@ -26,7 +26,10 @@ impl LocalNetwork {
 
     /// Returns the transport to give to the host of a node.
     pub fn transport(self: &Arc<Self>, node: NodeId) -> Arc<LocalTransport> {
-        Arc::new(LocalTransport { node, network: self.clone() })
+        Arc::new(LocalTransport {
+            node,
+            network: self.clone(),
+        })
     }
 
     /// Makes a host reachable. It replaces any earlier host with the same node id.
@@ -42,7 +45,10 @@ impl LocalNetwork {
     /// Cuts all links of a node.
     pub fn isolate(&self, node: NodeId) {
         let others: Vec<NodeId> = self.hosts.read().keys().copied().collect();
-        others.into_iter().filter(|o| *o != node).for_each(|o| self.cut(node, o));
+        others
+            .into_iter()
+            .filter(|o| *o != node)
+            .for_each(|o| self.cut(node, o));
     }
 
     /// Restores all links.
@@ -86,10 +92,18 @@ impl Transport for LocalTransport {
             addr: addr.to_owned(),
             message: "no such host in this process, or the link is cut".to_owned(),
         };
-        let host = self.network.reach(self.node, target).ok_or_else(unreachable)?;
+        let host = self
+            .network
+            .reach(self.node, target)
+            .ok_or_else(unreachable)?;
         let answer = host.handle_rpc(group, kind, body).await;
         // Check the link again, so that the response is lost if the link was cut during the call.
-        self.network.reach(self.node, target).ok_or_else(unreachable)?;
-        answer.map_err(|e| TransportError::Refused { target, message: e.to_string() })
+        self.network
+            .reach(self.node, target)
+            .ok_or_else(unreachable)?;
+        answer.map_err(|e| TransportError::Refused {
+            target,
+            message: e.to_string(),
+        })
     }
 }

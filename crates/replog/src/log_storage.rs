@@ -27,18 +27,30 @@ pub(crate) struct LogStorage {
 
 impl LogStorage {
     pub fn new(log: Arc<GroupLog>, max_message_bytes: usize) -> Self {
-        Self { log, max_message_bytes }
+        Self {
+            log,
+            max_message_bytes,
+        }
     }
 }
 
 /// Reads the log entries in `start..end`. Uses a blocking thread unless all of them are in memory.
-pub(crate) async fn read(log: &Arc<GroupLog>, start: u64, end: u64, max_bytes: usize) -> Result<Vec<Entry>, Error> {
+pub(crate) async fn read(
+    log: &Arc<GroupLog>,
+    start: u64,
+    end: u64,
+    max_bytes: usize,
+) -> Result<Vec<Entry>, Error> {
     if !log.is_on_disk(start, end) {
         return log.read(start, end, max_bytes);
     }
     let reader = log.clone();
     let reading = seam::blocking(move || reader.read(start, end, max_bytes));
-    reading.await.unwrap_or_else(|| Err(Error::ShutDown { group: log.name.to_string() }))
+    reading.await.unwrap_or_else(|| {
+        Err(Error::ShutDown {
+            group: log.name.to_string(),
+        })
+    })
 }
 
 fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
@@ -68,14 +80,21 @@ impl RaftLogReader<TypeConfig> for LogStorage {
         Ok(self.log.vote())
     }
 
-    /// Reads entries for a follower. The limit is in bytes, not in entries, so that they fit in one message even if the
-    /// follower is far behind. Always returns the first entry, if it exists.
-    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
+    /// Reads entries for a follower. The limit is in bytes, not in entries, so that they fit in one
+    /// message even if the follower is far behind. Always returns the first entry, if it exists.
+    async fn limited_get_log_entries(
+        &mut self,
+        start: u64,
+        end: u64,
+    ) -> Result<Vec<Entry>, io::Error> {
         Ok(read(&self.log, start, end, self.max_message_bytes).await?)
     }
 
     /// Streams entries in chunks, so that a long log need not fit into memory.
-    async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = Result<Entry, io::Error>> + OptionalSend
+    async fn entries_stream<RB>(
+        &mut self,
+        range: RB,
+    ) -> impl Stream<Item = Result<Entry, io::Error>> + OptionalSend
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
@@ -84,20 +103,27 @@ impl RaftLogReader<TypeConfig> for LogStorage {
     }
 }
 
-fn chunked(log: Arc<GroupLog>, start: u64, end: u64) -> Pin<Box<dyn Stream<Item = Result<Entry, io::Error>> + Send>> {
+fn chunked(
+    log: Arc<GroupLog>,
+    start: u64,
+    end: u64,
+) -> Pin<Box<dyn Stream<Item = Result<Entry, io::Error>> + Send>> {
     let first: std::vec::IntoIter<Entry> = Vec::new().into_iter();
-    Box::pin(futures::stream::try_unfold((first, start), move |(mut chunk, next)| {
-        let log = log.clone();
-        async move {
-            if chunk.len() == 0 && next < end {
-                chunk = read(&log, next, end, APPLY_CHUNK).await?.into_iter();
+    Box::pin(futures::stream::try_unfold(
+        (first, start),
+        move |(mut chunk, next)| {
+            let log = log.clone();
+            async move {
+                if chunk.len() == 0 && next < end {
+                    chunk = read(&log, next, end, APPLY_CHUNK).await?.into_iter();
+                }
+                Ok(chunk.next().map(|entry| {
+                    let next = entry.log_id.index + 1;
+                    (entry, (chunk, next))
+                }))
             }
-            Ok(chunk.next().map(|entry| {
-                let next = entry.log_id.index + 1;
-                (entry, (chunk, next))
-            }))
-        }
-    }))
+        },
+    ))
 }
 
 impl RaftLogStorage<TypeConfig> for LogStorage {
@@ -105,7 +131,10 @@ impl RaftLogStorage<TypeConfig> for LogStorage {
 
     async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, io::Error> {
         let (last_purged_log_id, last_log_id) = self.log.ends();
-        Ok(LogState { last_purged_log_id, last_log_id })
+        Ok(LogState {
+            last_purged_log_id,
+            last_log_id,
+        })
     }
 
     async fn get_log_reader(&mut self) -> Self {
@@ -126,7 +155,11 @@ impl RaftLogStorage<TypeConfig> for LogStorage {
         Ok(self.log.committed())
     }
 
-    async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> Result<(), io::Error>
+    async fn append<I>(
+        &mut self,
+        entries: I,
+        callback: IOFlushed<TypeConfig>,
+    ) -> Result<(), io::Error>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,

@@ -1,5 +1,5 @@
-//! Adapts a group's [`StateMachine`] to openraft. Applies entries in order, and stores each snapshot with the
-//! membership at its position.
+//! Adapts a group's [`StateMachine`] to openraft. Applies entries in order, and stores each
+//! snapshot with the membership at its position.
 
 use std::io;
 use std::sync::Arc;
@@ -13,7 +13,9 @@ use openraft::{OptionalSend, RaftSnapshotBuilder};
 use parking_lot::Mutex;
 
 use crate::group_log::GroupLog;
-use crate::raft_types::{Content, Entry, LogId, RaftSnapshot, SnapshotMeta, StoredMembership, TypeConfig};
+use crate::raft_types::{
+    Content, Entry, LogId, RaftSnapshot, SnapshotMeta, StoredMembership, TypeConfig,
+};
 use crate::{Error, StateMachine, stored_snapshot};
 
 /// The number of entries to apply before yielding to other tasks.
@@ -31,15 +33,17 @@ pub(crate) struct Applier {
     log: Arc<GroupLog>,
     state: Arc<dyn StateMachine>,
     marks: Mutex<Marks>,
-    /// The last entry in the durable snapshot. The lock is held while a snapshot is taken or installed.
+    /// The last entry in the durable snapshot. The lock is held while a snapshot is taken or
+    /// installed.
     saved: tokio::sync::Mutex<Option<LogId>>,
     watermark: AtomicU64,
-    /// The snapshot that `Group::trim` has just taken. openraft gets it the next time it asks for a snapshot.
+    /// The snapshot that `Group::trim` has just taken. openraft gets it the next time it asks for a
+    /// snapshot.
     prepared: Mutex<Option<RaftSnapshot>>,
 }
 
-/// Tracks how far the log is applied. It is updated just before each entry is applied, so it is never behind the state
-/// machine.
+/// Tracks how far the log is applied. It is updated just before each entry is applied, so it is
+/// never behind the state machine.
 #[derive(Default)]
 struct Marks {
     applied: Option<LogId>,
@@ -72,8 +76,8 @@ impl Applier {
         self.watermark.load(Ordering::Acquire)
     }
 
-    /// Takes a durable snapshot, unless the previous snapshot already covers the same entries. Returns the last entry
-    /// that a snapshot covers, or `None` if no entry is covered yet.
+    /// Takes a durable snapshot, unless the previous snapshot already covers the same entries.
+    /// Returns the last entry that a snapshot covers, or `None` if no entry is covered yet.
     pub async fn prepare_snapshot(&self) -> Result<Option<LogId>, Error> {
         let taken = self.take_snapshot().await?;
         let covered = taken.as_ref().and_then(|s| s.meta.last_log_id);
@@ -92,12 +96,14 @@ impl Applier {
             (marks.applied, marks.last_payload)
         };
         let state = self.state.clone();
-        let taken = seam::blocking(move || state.snapshot()).await.ok_or_else(|| self.refused(STOPPED))?;
+        let taken = seam::blocking(move || state.snapshot())
+            .await
+            .ok_or_else(|| self.refused(STOPPED))?;
         let taken = taken.map_err(|e| self.refused(e))?;
         let beyond_marks = applied.is_none_or(|id| taken.position > id.index);
         let last = if !beyond_marks && last_payload.is_none_or(|last| taken.position >= last) {
-            // The snapshot includes every applied payload. Any later applied entries are Raft's internal ones, so the
-            // snapshot can count as covering them too.
+            // The snapshot includes every applied payload. Any later applied entries are Raft's
+            // internal ones, so the snapshot can count as covering them too.
             applied
         } else if taken.position == 0 {
             None
@@ -113,10 +119,14 @@ impl Applier {
             let in_force = last.and_then(|id| marks.membership_at(id.index));
             SnapshotMeta {
                 last_log_id: last,
-                last_membership: in_force.map(|at| marks.memberships[at].clone()).unwrap_or_default(),
+                last_membership: in_force
+                    .map(|at| marks.memberships[at].clone())
+                    .unwrap_or_default(),
             }
         };
-        self.save(&meta, &taken.data).await.map_err(|e| self.not_saved(e))?;
+        self.save(&meta, &taken.data)
+            .await
+            .map_err(|e| self.not_saved(e))?;
         *saved = last;
         self.set_watermark(last);
         if let Some(id) = last {
@@ -125,7 +135,10 @@ impl Applier {
                 marks.memberships.drain(..at);
             }
         }
-        Ok(Some(RaftSnapshot { meta, snapshot: taken.data }))
+        Ok(Some(RaftSnapshot {
+            meta,
+            snapshot: taken.data,
+        }))
     }
 
     async fn install(&self, meta: &SnapshotMeta, data: Bytes) -> io::Result<()> {
@@ -136,8 +149,9 @@ impl Applier {
             self.save(meta, &data).await?;
         }
         let state = self.state.clone();
-        let restored =
-            seam::blocking(move || state.restore(position, data)).await.unwrap_or_else(|| Err(STOPPED.into()));
+        let restored = seam::blocking(move || state.restore(position, data))
+            .await
+            .unwrap_or_else(|| Err(STOPPED.into()));
         restored.map_err(|e| self.log.fail(self.refused(e)))?;
         *self.marks.lock() = Marks {
             applied: meta.last_log_id,
@@ -175,11 +189,14 @@ impl Applier {
     }
 
     async fn save(&self, meta: &SnapshotMeta, data: &[u8]) -> io::Result<()> {
-        self.log.save_snapshot(stored_snapshot::encode(meta, data)).await
+        self.log
+            .save_snapshot(stored_snapshot::encode(meta, data))
+            .await
     }
 
     fn set_watermark(&self, last: Option<LogId>) {
-        self.watermark.store(last.map_or(0, |id| id.index), Ordering::Release);
+        self.watermark
+            .store(last.map_or(0, |id| id.index), Ordering::Release);
     }
 
     fn check_applied(&self, position: u64) -> Result<(), Error> {
@@ -187,16 +204,22 @@ impl Applier {
         if position <= applied {
             return Ok(());
         }
-        let message = format!("its snapshot claims position {position}, but only {applied} is applied");
+        let message =
+            format!("its snapshot claims position {position}, but only {applied} is applied");
         Err(self.refused(message))
     }
 
     fn refused(&self, error: impl ToString) -> Error {
-        Error::StateMachine { group: self.log.name.to_string(), message: error.to_string() }
+        Error::StateMachine {
+            group: self.log.name.to_string(),
+            message: error.to_string(),
+        }
     }
 
     fn not_saved(&self, error: io::Error) -> Error {
-        self.log.failure().unwrap_or_else(|| Error::storage(&self.log.name, error))
+        self.log
+            .failure()
+            .unwrap_or_else(|| Error::storage(&self.log.name, error))
     }
 }
 
@@ -233,7 +256,11 @@ impl RaftStateMachine<TypeConfig> for Machine {
         self.clone()
     }
 
-    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Bytes) -> Result<(), io::Error> {
+    async fn install_snapshot(
+        &mut self,
+        meta: &SnapshotMeta,
+        snapshot: Bytes,
+    ) -> Result<(), io::Error> {
         self.0.install(meta, snapshot).await
     }
 
@@ -255,6 +282,9 @@ impl RaftSnapshotBuilder<TypeConfig> for Machine {
         }
         // No new entries need a snapshot, so return the last snapshot or an empty one.
         let last = self.0.log.snapshot()?;
-        Ok(last.unwrap_or_else(|| RaftSnapshot { meta: SnapshotMeta::default(), snapshot: Bytes::new() }))
+        Ok(last.unwrap_or_else(|| RaftSnapshot {
+            meta: SnapshotMeta::default(),
+            snapshot: Bytes::new(),
+        }))
     }
 }

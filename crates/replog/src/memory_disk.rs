@@ -1,4 +1,5 @@
-//! A simulated disk. It outlives the process that writes to it, and loses unsynced writes in a crash.
+//! A simulated disk. It outlives the process that writes to it, and loses unsynced writes in a
+//! crash.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,8 +17,9 @@ use crate::record;
 
 /// A disk in memory, for simulations and tests; see [`Store::memory`](crate::Store::memory).
 ///
-/// Writes are readable at once. Synced writes survive a [`crash`](Self::crash), and unsynced writes may be lost. A sync
-/// takes simulated time. Stores that were open during a crash fail from then on.
+/// Writes are readable at once. Synced writes survive a [`crash`](Self::crash), and unsynced writes
+/// may be lost. A sync takes simulated time. Stores that were open during a crash fail from then
+/// on.
 #[derive(Debug, Default)]
 pub struct MemoryDisk {
     inner: Mutex<Inner>,
@@ -48,7 +50,11 @@ impl Image {
     fn apply(&mut self, changes: &[Change]) {
         for change in changes {
             match change {
-                Change::Put { family, position, record } => {
+                Change::Put {
+                    family,
+                    position,
+                    record,
+                } => {
                     if let Some(entries) = self.families.get_mut(family) {
                         entries.insert(*position, record.clone());
                     }
@@ -58,7 +64,9 @@ impl Image {
                         entries.retain(|position, _| !(start..end).contains(&position));
                     }
                 }
-                Change::State { key, value } => drop(self.states.insert(key.clone(), value.clone())),
+                Change::State { key, value } => {
+                    drop(self.states.insert(key.clone(), value.clone()))
+                }
             }
         }
     }
@@ -75,12 +83,14 @@ impl MemoryDisk {
         self.inner.lock().sync_time = (shortest, longest.max(shortest));
     }
 
-    /// Makes every later write fail with the given message. Pass `None` to let writes succeed again.
+    /// Makes every later write fail with the given message. Pass `None` to let writes succeed
+    /// again.
     pub fn set_failure(&self, failure: Option<String>) {
         self.inner.lock().failure = failure;
     }
 
-    /// Makes syncs report success without syncing. A crash then loses acknowledged data, which tests must detect.
+    /// Makes syncs report success without syncing. A crash then loses acknowledged data, which
+    /// tests must detect.
     pub fn set_lying(&self, lying: bool) {
         self.inner.lock().lying = lying;
     }
@@ -102,7 +112,10 @@ impl MemoryDisk {
     /// Opens a handle that is valid until the next crash.
     pub(crate) fn attach(self: &Arc<Self>) -> MemoryHandle {
         let life = self.inner.lock().life;
-        MemoryHandle { disk: self.clone(), life }
+        MemoryHandle {
+            disk: self.clone(),
+            life,
+        }
     }
 }
 
@@ -116,7 +129,9 @@ impl Inner {
     }
 
     fn check_writable(&self) -> Result<(), DiskError> {
-        self.failure.clone().map_or(Ok(()), |message| Err(DiskError::Failed(message)))
+        self.failure
+            .clone()
+            .map_or(Ok(()), |message| Err(DiskError::Failed(message)))
     }
 }
 
@@ -128,10 +143,15 @@ pub(crate) struct MemoryHandle {
 }
 
 impl MemoryHandle {
-    fn with<T>(&self, act: impl FnOnce(&mut Inner) -> Result<T, DiskError>) -> Result<T, DiskError> {
+    fn with<T>(
+        &self,
+        act: impl FnOnce(&mut Inner) -> Result<T, DiskError>,
+    ) -> Result<T, DiskError> {
         let mut inner = self.disk.inner.lock();
         if inner.life != self.life {
-            return Err(DiskError::Failed("the process that opened the disk has crashed".to_owned()));
+            return Err(DiskError::Failed(
+                "the process that opened the disk has crashed".to_owned(),
+            ));
         }
         act(&mut inner)
     }
@@ -141,11 +161,20 @@ impl MemoryHandle {
         family: &str,
         act: impl FnOnce(&BTreeMap<u64, Bytes>) -> Result<T, DiskError>,
     ) -> Result<T, DiskError> {
-        self.with(|inner| act(inner.written.families.get(family).ok_or(DiskError::NoFamily)?))
+        self.with(|inner| {
+            act(inner
+                .written
+                .families
+                .get(family)
+                .ok_or(DiskError::NoFamily)?)
+        })
     }
 
     pub fn batch(&self) -> MemoryBatch<'_> {
-        MemoryBatch { handle: self, changes: Vec::new() }
+        MemoryBatch {
+            handle: self,
+            changes: Vec::new(),
+        }
     }
 
     /// Writes a batch. It is readable at once, but a crash before the next sync can lose it.
@@ -160,7 +189,8 @@ impl MemoryHandle {
 
     /// Makes all earlier writes durable.
     pub async fn sync(&self) -> Result<(), DiskError> {
-        let (written, (shortest, longest)) = self.with(|inner| Ok((inner.unsynced.len(), inner.sync_time)))?;
+        let (written, (shortest, longest)) =
+            self.with(|inner| Ok((inner.unsynced.len(), inner.sync_time)))?;
         if !longest.is_zero() {
             let share = (seam::random() >> 11) as f64 / (1u64 << 53) as f64;
             seam::sleep(shortest + (longest - shortest).mul_f64(share)).await;
@@ -172,7 +202,8 @@ impl MemoryHandle {
         })
     }
 
-    /// Changes both the durable and the readable data. The change and all earlier writes become durable at once.
+    /// Changes both the durable and the readable data. The change and all earlier writes become
+    /// durable at once.
     fn change_now(&self, change: impl Fn(&mut Image)) -> Result<(), DiskError> {
         self.with(|inner| {
             inner.check_writable()?;
@@ -210,12 +241,19 @@ impl Disk for MemoryHandle {
     }
 
     fn first_key(&self, family: &str, position: u64) -> Result<Option<Vec<u8>>, DiskError> {
-        self.read(family, |entries| Ok(entries.range(position..).next().map(|(key, _)| key.to_be_bytes().to_vec())))
+        self.read(family, |entries| {
+            Ok(entries
+                .range(position..)
+                .next()
+                .map(|(key, _)| key.to_be_bytes().to_vec()))
+        })
     }
 
     fn last(&self, family: &str) -> Result<Option<(Vec<u8>, Bytes)>, DiskError> {
         self.read(family, |entries| {
-            Ok(entries.last_key_value().map(|(key, v)| (key.to_be_bytes().to_vec(), v.clone())))
+            Ok(entries
+                .last_key_value()
+                .map(|(key, v)| (key.to_be_bytes().to_vec(), v.clone())))
         })
     }
 
@@ -230,10 +268,16 @@ impl Disk for MemoryHandle {
         let mut next = start;
         loop {
             let found = self.read(family, |entries| {
-                let found = if next < end { entries.range(next..end).next() } else { None };
+                let found = if next < end {
+                    entries.range(next..end).next()
+                } else {
+                    None
+                };
                 Ok(found.map(|(key, record)| (*key, record.clone())))
             })?;
-            let Some((key, record)) = found else { return Ok(()) };
+            let Some((key, record)) = found else {
+                return Ok(());
+            };
             if !visit(&key.to_be_bytes(), &record) || key == u64::MAX {
                 return Ok(());
             }
@@ -250,9 +294,20 @@ pub(crate) struct MemoryBatch<'a> {
 
 #[derive(Debug)]
 enum Change {
-    Put { family: String, position: u64, record: Bytes },
-    Delete { family: String, start: u64, end: u64 },
-    State { key: Vec<u8>, value: Bytes },
+    Put {
+        family: String,
+        position: u64,
+        record: Bytes,
+    },
+    Delete {
+        family: String,
+        start: u64,
+        end: u64,
+    },
+    State {
+        key: Vec<u8>,
+        value: Bytes,
+    },
 }
 
 impl MemoryBatch<'_> {
@@ -273,13 +328,21 @@ impl Batch for MemoryBatch<'_> {
             record::encode(entry, &mut record);
             bytes += record.len() as u64;
             let (family, position) = (family.to_owned(), entry.log_id.index);
-            self.changes.push(Change::Put { family, position, record: record.into() });
+            self.changes.push(Change::Put {
+                family,
+                position,
+                record: record.into(),
+            });
         }
         bytes
     }
 
     fn delete_entries(&mut self, family: &str, start: u64, end: u64) {
-        self.changes.push(Change::Delete { family: family.to_owned(), start, end });
+        self.changes.push(Change::Delete {
+            family: family.to_owned(),
+            start,
+            end,
+        });
     }
 
     fn trim(&mut self, family: &Arc<str>, from: u64, upto: u64) {
@@ -293,7 +356,10 @@ impl Batch for MemoryBatch<'_> {
     }
 
     fn put_state(&mut self, key: Vec<u8>, value: Vec<u8>) {
-        self.changes.push(Change::State { key, value: value.into() });
+        self.changes.push(Change::State {
+            key,
+            value: value.into(),
+        });
     }
 }
 
@@ -305,8 +371,17 @@ mod tests {
     use crate::raft_types::{Content, LeaderId};
 
     fn entry(index: u64) -> Entry {
-        let log_id = LogId::new(LeaderId { term: 1, node_id: 1 }, index);
-        Entry { log_id, payload: Content::Normal(Payload::new("batch")) }
+        let log_id = LogId::new(
+            LeaderId {
+                term: 1,
+                node_id: 1,
+            },
+            index,
+        );
+        Entry {
+            log_id,
+            payload: Content::Normal(Payload::new("batch")),
+        }
     }
 
     fn write(handle: &MemoryHandle, index: u64) {

@@ -1,5 +1,5 @@
-//! The writer task of a simulated disk. Like the segment writer, it writes all waiting requests together and syncs
-//! once.
+//! The writer task of a simulated disk. Like the segment writer, it writes all waiting requests
+//! together and syncs once.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -18,7 +18,11 @@ pub(crate) struct MemoryWriter {
 
 impl MemoryWriter {
     pub fn new(disk: MemoryHandle, progress: Arc<Progress>, options: &StoreOptions) -> Self {
-        Self { disk, progress, max_bytes: options.max_write_bytes }
+        Self {
+            disk,
+            progress,
+            max_bytes: options.max_write_bytes,
+        }
     }
 
     /// Runs until it gets a stop request or all senders are dropped.
@@ -34,7 +38,11 @@ impl MemoryWriter {
                 }
                 bytes += request.len();
                 round.push(request);
-                next = if bytes < self.max_bytes { requests.try_recv().ok() } else { None };
+                next = if bytes < self.max_bytes {
+                    requests.try_recv().ok()
+                } else {
+                    None
+                };
             }
             let result = self.write(&round).await;
             self.progress.conclude(round, &result);

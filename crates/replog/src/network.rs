@@ -1,4 +1,5 @@
-//! Implements openraft's network. Encodes each call and sends it through the [`Transport`] with its own timeout.
+//! Implements openraft's network. Encodes each call and sends it through the [`Transport`] with its
+//! own timeout.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -9,15 +10,17 @@ use bonghwa_seam as seam;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream, Stream, StreamExt};
-use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
+use openraft::errors::{
+    NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable,
+};
 use openraft::network::{RPCOption, stream_append_sequential};
 use openraft::raft::StreamAppendResult;
 use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 
 use crate::raft_types::{Node, RaftSnapshot, TypeConfig, Vote};
 use crate::rpc::{
-    AppendRequest, AppendResponse, Message, SnapshotRequest, SnapshotResponse, TransferRequest, TransferResponse,
-    VoteRequest, VoteResponse,
+    AppendRequest, AppendResponse, Message, SnapshotRequest, SnapshotResponse, TransferRequest,
+    TransferResponse, VoteRequest, VoteResponse,
 };
 use crate::transport::{RpcKind, Transport};
 use crate::{HostOptions, NodeId};
@@ -30,7 +33,8 @@ pub(crate) struct Network {
     /// The members' current addresses. The log may hold older ones.
     pub addrs: BTreeMap<NodeId, String>,
     pub options: HostOptions,
-    /// How long the leader may delay telling a follower of a commit, in order to send it along with new entries.
+    /// How long the leader may delay telling a follower of a commit, in order to send it along with
+    /// new entries.
     pub commit_linger: Duration,
 }
 
@@ -65,7 +69,9 @@ type Answer<T> = Result<T, RPCError<TypeConfig>>;
 
 impl Peer {
     async fn call<M: Message>(&self, kind: RpcKind, body: Bytes, limit: Duration) -> Answer<M> {
-        let call = self.transport.call(self.target, &self.addr, &self.group, kind, body);
+        let call = self
+            .transport
+            .call(self.target, &self.addr, &self.group, kind, body);
         match seam::timeout(limit, call).await {
             Ok(Ok(answer)) => M::decode(answer).map_err(|e| {
                 let message = format!("the answer of node {} cannot be read: {e}", self.target);
@@ -90,15 +96,23 @@ impl Peer {
 impl RaftNetworkV2<TypeConfig> for Peer {
     type SnapshotData = Bytes;
 
-    /// Sends one append message. openraft's append stream uses this too, so the timeout must allow the follower to sync
-    /// entries, not only to answer a heartbeat.
-    async fn append_entries(&mut self, rpc: AppendRequest, _option: RPCOption) -> Answer<AppendResponse> {
-        let limit = if rpc.entries.is_empty() { self.options.election_min } else { self.options.rpc_timeout };
+    /// Sends one append message. openraft's append stream uses this too, so the timeout must allow
+    /// the follower to sync entries, not only to answer a heartbeat.
+    async fn append_entries(
+        &mut self,
+        rpc: AppendRequest,
+        _option: RPCOption,
+    ) -> Answer<AppendResponse> {
+        let limit = if rpc.entries.is_empty() {
+            self.options.election_min
+        } else {
+            self.options.rpc_timeout
+        };
         self.call(RpcKind::Append, rpc.encode(), limit).await
     }
 
-    /// Sends one message at a time, like openraft's default. A message that only announces a commit is delayed, so that
-    /// a following message with entries can announce the commit instead.
+    /// Sends one message at a time, like openraft's default. A message that only announces a commit
+    /// is delayed, so that a following message with entries can announce the commit instead.
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
@@ -112,11 +126,13 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     }
 
     async fn vote(&mut self, rpc: VoteRequest, option: RPCOption) -> Answer<VoteResponse> {
-        self.call(RpcKind::Vote, rpc.encode(), option.hard_ttl()).await
+        self.call(RpcKind::Vote, rpc.encode(), option.hard_ttl())
+            .await
     }
 
     async fn pre_vote(&mut self, rpc: VoteRequest, option: RPCOption) -> Answer<VoteResponse> {
-        self.call(RpcKind::PreVote, rpc.encode(), option.hard_ttl()).await
+        self.call(RpcKind::PreVote, rpc.encode(), option.hard_ttl())
+            .await
     }
 
     async fn full_snapshot(
@@ -133,39 +149,51 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         }
     }
 
-    async fn transfer_leader(&mut self, req: TransferRequest, option: RPCOption) -> Answer<TransferResponse> {
-        self.call(RpcKind::TransferLeader, req.encode(), option.hard_ttl()).await
+    async fn transfer_leader(
+        &mut self,
+        req: TransferRequest,
+        option: RPCOption,
+    ) -> Answer<TransferResponse> {
+        self.call(RpcKind::TransferLeader, req.encode(), option.hard_ttl())
+            .await
     }
 }
 
-/// Delays messages without entries for up to `linger`. Drops such a message if the next one continues the same log with
-/// the same or a later commit. The response to the next message then acknowledges both.
+/// Delays messages without entries for up to `linger`. Drops such a message if the next one
+/// continues the same log with the same or a later commit. The response to the next message then
+/// acknowledges both.
 ///
-/// openraft notifies followers of a commit at once, in a separate message unless entries are waiting. Most entries then
-/// cost two messages, although the followers of most groups do not need to learn of commits so early.
+/// openraft notifies followers of a commit at once, in a separate message unless entries are
+/// waiting. Most entries then cost two messages, although the followers of most groups do not need
+/// to learn of commits so early.
 fn join_commits<S>(input: S, linger: Duration) -> impl Stream<Item = AppendRequest> + 'static
 where
     S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
 {
     // Fuse the stream. It may end while a message is delayed, and must not be polled after that.
-    stream::unfold((input.fuse(), None::<AppendRequest>), move |(mut input, ahead)| async move {
-        let mut request = match ahead {
-            Some(request) => request,
-            None => input.next().await?,
-        };
-        let until = seam::now() + linger;
-        while request.entries.is_empty() && !linger.is_zero() {
-            let left = until.saturating_duration_since(seam::now());
-            match seam::timeout(left, input.next()).await {
-                Ok(Some(next)) if (next.vote, next.prev_log_id) == (request.vote, request.prev_log_id) => {
-                    request = next;
+    stream::unfold(
+        (input.fuse(), None::<AppendRequest>),
+        move |(mut input, ahead)| async move {
+            let mut request = match ahead {
+                Some(request) => request,
+                None => input.next().await?,
+            };
+            let until = seam::now() + linger;
+            while request.entries.is_empty() && !linger.is_zero() {
+                let left = until.saturating_duration_since(seam::now());
+                match seam::timeout(left, input.next()).await {
+                    Ok(Some(next))
+                        if (next.vote, next.prev_log_id) == (request.vote, request.prev_log_id) =>
+                    {
+                        request = next;
+                    }
+                    Ok(next) => return Some((request, (input, next))),
+                    Err(_) => break,
                 }
-                Ok(next) => return Some((request, (input, next))),
-                Err(_) => break,
             }
-        }
-        Some((request, (input, None)))
-    })
+            Some((request, (input, None)))
+        },
+    )
 }
 
 #[cfg(test)]
@@ -180,13 +208,25 @@ mod tests {
     const LINGER: Duration = Duration::from_millis(200);
 
     fn id(index: u64) -> LogId {
-        LogId::new(LeaderId { term: 4, node_id: 2 }, index)
+        LogId::new(
+            LeaderId {
+                term: 4,
+                node_id: 2,
+            },
+            index,
+        )
     }
 
     fn request(prev: u64, entries: &[u64], commit: u64) -> AppendRequest {
-        let entry = |&index: &u64| Entry { log_id: id(index), payload: Content::Normal(Payload::new("batch")) };
+        let entry = |&index: &u64| Entry {
+            log_id: id(index),
+            payload: Content::Normal(Payload::new("batch")),
+        };
         AppendRequest {
-            vote: Vote { leader_id: id(0).leader_id, committed: true },
+            vote: Vote {
+                leader_id: id(0).leader_id,
+                committed: true,
+            },
             prev_log_id: Some(id(prev)),
             entries: entries.iter().map(entry).collect(),
             leader_commit: Some(id(commit)),
@@ -195,7 +235,11 @@ mod tests {
 
     fn told(request: &AppendRequest) -> (u64, usize, u64) {
         let index = |id: Option<LogId>| id.map_or(0, |id| id.index);
-        (index(request.prev_log_id), request.entries.len(), index(request.leader_commit))
+        (
+            index(request.prev_log_id),
+            request.entries.len(),
+            index(request.leader_commit),
+        )
     }
 
     #[tokio::test(start_paused = true)]
@@ -203,15 +247,28 @@ mod tests {
         let (input, requests) = mpsc::unbounded();
         let mut joined = Box::pin(join_commits(requests, LINGER));
         let began = seam::now();
-        for request in [request(1, &[2, 3], 1), request(3, &[], 2), request(3, &[], 3), request(3, &[4], 3)] {
+        for request in [
+            request(1, &[2, 3], 1),
+            request(3, &[], 2),
+            request(3, &[], 3),
+            request(3, &[4], 3),
+        ] {
             input.unbounded_send(request).unwrap();
         }
         assert_eq!(told(&joined.next().await.unwrap()), (1, 2, 1));
-        assert_eq!(told(&joined.next().await.unwrap()), (3, 1, 3), "both commits travel with the entry");
+        assert_eq!(
+            told(&joined.next().await.unwrap()),
+            (3, 1, 3),
+            "both commits travel with the entry"
+        );
         assert_eq!(seam::now(), began, "nothing waited");
         input.unbounded_send(request(4, &[], 4)).unwrap();
         assert_eq!(told(&joined.next().await.unwrap()), (4, 0, 4));
-        assert_eq!(seam::now() - began, LINGER, "a commit alone waits, but goes");
+        assert_eq!(
+            seam::now() - began,
+            LINGER,
+            "a commit alone waits, but goes"
+        );
     }
 
     #[tokio::test(start_paused = true)]
@@ -226,9 +283,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_message_after_which_the_stream_ends_does_not_wait() {
-        // A probe or heartbeat is a stream of one message. `stream::unfold` makes the test panic if the stream is
-        // polled after its end.
-        let input = stream::unfold(Some(request(6, &[], 6)), |left| async { Some((left?, None)) });
+        // A probe or heartbeat is a stream of one message. `stream::unfold` makes the test panic if
+        // the stream is polled after its end.
+        let input = stream::unfold(Some(request(6, &[], 6)), |left| async {
+            Some((left?, None))
+        });
         let mut joined = Box::pin(join_commits(Box::pin(input), LINGER));
         let began = seam::now();
         assert_eq!(told(&joined.next().await.unwrap()), (6, 0, 6));

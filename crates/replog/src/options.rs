@@ -12,18 +12,19 @@ const MIB: usize = 1 << 20;
 pub struct StoreOptions {
     /// The size of a segment in bytes. A larger entry gets a larger segment.
     pub segment_bytes: u64,
-    /// If there are more segments than this, the writer frees the oldest one by moving its live entries to the newest.
-    /// It does so only if most stored data is trimmed.
+    /// If there are more segments than this, the writer frees the oldest one by moving its live
+    /// entries to the newest. It does so only if most stored data is trimmed.
     pub max_segments: usize,
-    /// The memory limit for caching the newest entries of all groups, in bytes. The cache serves replication and reads.
-    /// Entries that are not yet synced or applied are kept in any case.
+    /// The memory limit for caching the newest entries of all groups, in bytes. The cache serves
+    /// replication and reads. Entries that are not yet synced or applied are kept in any case.
     pub tail_cache_bytes: usize,
     /// The size limit for the entries in one write and sync, in bytes.
     pub max_write_bytes: usize,
-    /// Under load, the writer waits at most this long for more appends to share one sync. Without concurrent appends,
-    /// the writer does not wait.
+    /// Under load, the writer waits at most this long for more appends to share one sync. Without
+    /// concurrent appends, the writer does not wait.
     pub linger: Duration,
-    /// Whether to bypass the page cache when writing entries. `None` bypasses it if the file system supports that.
+    /// Whether to bypass the page cache when writing entries. `None` bypasses it if the file system
+    /// supports that.
     pub direct_io: Option<bool>,
 }
 
@@ -45,7 +46,8 @@ impl Default for StoreOptions {
 pub struct HostOptions {
     /// The interval between a leader's heartbeats.
     pub heartbeat: Duration,
-    /// The minimum election timeout. A node starts an election only after this long without a leader.
+    /// The minimum election timeout. A node starts an election only after this long without a
+    /// leader.
     pub election_min: Duration,
     /// The maximum election timeout. Also how long a leader is trusted after its last message.
     pub election_max: Duration,
@@ -78,7 +80,12 @@ impl Default for HostOptions {
 
 impl HostOptions {
     pub(crate) fn check(&self) -> Result<(), Error> {
-        let invalid = |option, message: &str| Err(Error::InvalidOption { option, message: message.to_owned() });
+        let invalid = |option, message: &str| {
+            Err(Error::InvalidOption {
+                option,
+                message: message.to_owned(),
+            })
+        };
         if self.heartbeat < Duration::from_millis(10) {
             return invalid("heartbeat", "must be 10 ms or more");
         }
@@ -100,17 +107,18 @@ impl HostOptions {
 pub struct GroupOptions {
     /// The group's name, the same on all its nodes.
     pub name: String,
-    /// The ids and addresses of the group's nodes. The set of nodes is fixed when the group is created. Addresses may
-    /// change with a restart.
+    /// The ids and addresses of the group's nodes. The set of nodes is fixed when the group is
+    /// created. Addresses may change with a restart.
     pub members: BTreeMap<NodeId, String>,
-    /// Initialize the group if it does not exist. All members may set this if their member lists agree. The member with
-    /// the lowest id initializes the group, and the others wait for it. Otherwise they would all start elections at
-    /// once and block each other for seconds.
+    /// Initialize the group if it does not exist. All members may set this if their member lists
+    /// agree. The member with the lowest id initializes the group, and the others wait for it.
+    /// Otherwise they would all start elections at once and block each other for seconds.
     pub bootstrap: bool,
-    /// Followers apply entries as soon as they are committed, at the cost of one extra message per entry. Otherwise
-    /// they may learn of a commit with the next entries or heartbeat.
+    /// Followers apply entries as soon as they are committed, at the cost of one extra message per
+    /// entry. Otherwise they may learn of a commit with the next entries or heartbeat.
     pub prompt_commits: bool,
-    /// Whether followers accept this group's entries even on a full disk, because freeing space depends on them.
+    /// Whether followers accept this group's entries even on a full disk, because freeing space
+    /// depends on them.
     pub vital: bool,
 }
 

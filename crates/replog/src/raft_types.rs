@@ -6,7 +6,8 @@ use crate::Payload;
 use crate::runtime::Runtime;
 
 openraft::declare_raft_types!(
-    /// Entries carry a [`Payload`], responses are bytes, and each node has a numeric id and an address.
+    /// Entries carry a [`Payload`], responses are bytes, and each node has a numeric id and an
+    /// address.
     pub(crate) TypeConfig:
         D = Payload,
         R = Bytes,

@@ -1,5 +1,5 @@
-//! The format of a record, which is one log entry encoded for the disk and the network. A record has a header, a
-//! checksum, and the unchanged payload.
+//! The format of a record, which is one log entry encoded for the disk and the network. A record
+//! has a header, a checksum, and the unchanged payload.
 //!
 //! | bytes | what |
 //! |---|---|
@@ -10,7 +10,8 @@
 //! | 18..22 | crc32c over the entry's log position and all other bytes of the record |
 //! | 22.. | the payload |
 //!
-//! Numbers are little-endian. The log position is the record's key, so it is checksummed but not stored in the record.
+//! Numbers are little-endian. The log position is the record's key, so it is checksummed but not
+//! stored in the record.
 
 use bytes::{BufMut, Bytes};
 
@@ -69,7 +70,8 @@ pub(crate) fn received(entry: &Entry) -> Option<&Bytes> {
     }
 }
 
-/// Decodes the entry at log position `index`. The entry's payload is a slice of `record`, not a copy.
+/// Decodes the entry at log position `index`. The entry's payload is a slice of `record`, not a
+/// copy.
 pub(crate) fn decode(index: u64, record: Bytes) -> Result<Entry, Malformed> {
     if record.len() < BODY_AT {
         return Err(Malformed::Short);
@@ -87,7 +89,11 @@ pub(crate) fn decode(index: u64, record: Bytes) -> Result<Entry, Malformed> {
             reader.end()?;
             Content::Blank
         }
-        PAYLOAD => Content::Normal(Payload { bytes: reader.rest(), decoded: None, record: Some(record) }),
+        PAYLOAD => Content::Normal(Payload {
+            bytes: reader.rest(),
+            decoded: None,
+            record: Some(record),
+        }),
         MEMBERSHIP => {
             let membership = reader.membership()?;
             reader.end()?;
@@ -95,7 +101,10 @@ pub(crate) fn decode(index: u64, record: Bytes) -> Result<Entry, Malformed> {
         }
         _ => return Err(Malformed::Value("kind")),
     };
-    Ok(Entry { log_id: LogId::new(LeaderId { term, node_id }, index), payload })
+    Ok(Entry {
+        log_id: LogId::new(LeaderId { term, node_id }, index),
+        payload,
+    })
 }
 
 fn checksum(index: u64, record: &[u8]) -> u32 {
@@ -110,7 +119,16 @@ mod tests {
     use super::*;
 
     fn entry(payload: Content) -> Entry {
-        Entry { log_id: LogId::new(LeaderId { term: 3, node_id: 2 }, 41), payload }
+        Entry {
+            log_id: LogId::new(
+                LeaderId {
+                    term: 3,
+                    node_id: 2,
+                },
+                41,
+            ),
+            payload,
+        }
     }
 
     #[test]
@@ -121,7 +139,9 @@ mod tests {
         let back = decode(41, out.clone().into()).unwrap();
         assert_eq!(received(&back).unwrap(), &out);
         assert_eq!(back.log_id, entry(Content::Blank).log_id);
-        assert!(matches!(back.payload, Content::Normal(p) if p.bytes == "raw batch" && p.decoded.is_none()));
+        assert!(
+            matches!(back.payload, Content::Normal(p) if p.bytes == "raw batch" && p.decoded.is_none())
+        );
     }
 
     #[test]
@@ -134,7 +154,10 @@ mod tests {
             assert!(decode(41, bad.into()).is_err(), "bit {at}");
         }
         for len in 0..out.len() {
-            assert!(decode(41, Bytes::copy_from_slice(&out[..len])).is_err(), "length {len}");
+            assert!(
+                decode(41, Bytes::copy_from_slice(&out[..len])).is_err(),
+                "length {len}"
+            );
         }
         assert_eq!(decode(42, out.into()).unwrap_err(), Malformed::Checksum);
     }

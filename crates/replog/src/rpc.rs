@@ -1,5 +1,6 @@
-//! The messages between the nodes of a group, encoded by hand: a version byte, then the fields. Entries are sent in
-//! their stored format, so one checksum protects them on the network and on disk.
+//! The messages between the nodes of a group, encoded by hand: a version byte, then the fields.
+//! Entries are sent in their stored format, so one checksum protects them on the network and on
+//! disk.
 
 use bytes::{BufMut, Bytes};
 use openraft::raft;
@@ -45,7 +46,11 @@ pub(crate) trait Message: Sized {
 
 impl Message for AppendRequest {
     fn put(&self, out: &mut Vec<u8>) {
-        let bytes: usize = self.entries.iter().map(|e| record::stored_len(e) + 16).sum();
+        let bytes: usize = self
+            .entries
+            .iter()
+            .map(|e| record::stored_len(e) + 16)
+            .sum();
         out.reserve(bytes + 128);
         out.put_vote(&self.vote);
         out.put_log_id_opt(&self.prev_log_id);
@@ -71,7 +76,12 @@ impl Message for AppendRequest {
             entries.push(record::decode(index, reader.bytes()?)?);
         }
         reader.end()?;
-        Ok(Self { vote, prev_log_id, entries, leader_commit })
+        Ok(Self {
+            vote,
+            prev_log_id,
+            entries,
+            leader_commit,
+        })
     }
 }
 
@@ -130,8 +140,11 @@ impl Message for VoteResponse {
     }
 
     fn get(mut reader: Reader) -> Result<Self, Malformed> {
-        let response =
-            Self { vote: reader.vote()?, vote_granted: reader.flag("grant")?, last_log_id: reader.log_id_opt()? };
+        let response = Self {
+            vote: reader.vote()?,
+            vote_granted: reader.flag("grant")?,
+            last_log_id: reader.log_id_opt()?,
+        };
         reader.end()?;
         Ok(response)
     }
@@ -140,7 +153,10 @@ impl Message for VoteResponse {
 impl Message for SnapshotRequest {
     fn put(&self, out: &mut Vec<u8>) {
         out.put_vote(&self.vote);
-        out.extend(stored_snapshot::encode(&self.snapshot.meta, &self.snapshot.snapshot));
+        out.extend(stored_snapshot::encode(
+            &self.snapshot.meta,
+            &self.snapshot.snapshot,
+        ));
     }
 
     fn get(mut reader: Reader) -> Result<Self, Malformed> {
@@ -196,8 +212,14 @@ impl Message for TransferResponse {
     fn get(mut reader: Reader) -> Result<Self, Malformed> {
         let response = match reader.u8()? {
             0 => Ok(()),
-            1 => Err(TransferError::VoteChanged { expected: reader.vote()?, actual: reader.vote()? }),
-            2 => Err(TransferError::LogNotFlushed { expected: reader.log_id_opt()?, actual: reader.log_id_opt()? }),
+            1 => Err(TransferError::VoteChanged {
+                expected: reader.vote()?,
+                actual: reader.vote()?,
+            }),
+            2 => Err(TransferError::LogNotFlushed {
+                expected: reader.log_id_opt()?,
+                actual: reader.log_id_opt()?,
+            }),
             _ => return Err(Malformed::Value("answer")),
         };
         reader.end()?;
@@ -215,21 +237,36 @@ mod tests {
     use crate::raft_types::{Content, Entry, LeaderId, LogId, SnapshotMeta};
 
     fn id(index: u64) -> LogId {
-        LogId::new(LeaderId { term: 4, node_id: 2 }, index)
+        LogId::new(
+            LeaderId {
+                term: 4,
+                node_id: 2,
+            },
+            index,
+        )
     }
 
     fn vote() -> Vote {
-        Vote { leader_id: id(0).leader_id, committed: true }
+        Vote {
+            leader_id: id(0).leader_id,
+            committed: true,
+        }
     }
 
     fn round_trip<M: Message + PartialEq + Debug>(message: M) {
         let bytes = message.encode();
         assert_eq!(M::decode(bytes.clone()).unwrap(), message);
         for len in 0..bytes.len() {
-            assert!(M::decode(bytes.slice(..len)).is_err(), "{message:?} cut to {len}");
+            assert!(
+                M::decode(bytes.slice(..len)).is_err(),
+                "{message:?} cut to {len}"
+            );
         }
         let newer = [&[VERSION + 1][..], &bytes[1..]].concat();
-        assert_eq!(M::decode(newer.into()).unwrap_err(), Malformed::Version(VERSION + 1, VERSION));
+        assert_eq!(
+            M::decode(newer.into()).unwrap_err(),
+            Malformed::Version(VERSION + 1, VERSION)
+        );
     }
 
     #[test]
@@ -244,17 +281,29 @@ mod tests {
         round_trip(SnapshotResponse::new(vote()));
         round_trip(TransferRequest::new(vote(), 3, Some(id(9))));
         round_trip::<TransferResponse>(Ok(()));
-        round_trip::<TransferResponse>(Err(TransferError::LogNotFlushed { expected: Some(id(1)), actual: None }));
-        round_trip::<TransferResponse>(Err(TransferError::VoteChanged { expected: vote(), actual: vote() }));
+        round_trip::<TransferResponse>(Err(TransferError::LogNotFlushed {
+            expected: Some(id(1)),
+            actual: None,
+        }));
+        round_trip::<TransferResponse>(Err(TransferError::VoteChanged {
+            expected: vote(),
+            actual: vote(),
+        }));
     }
 
     #[test]
     fn entries_and_snapshots() {
-        let entry = |index, payload| Entry { log_id: id(index), payload };
+        let entry = |index, payload| Entry {
+            log_id: id(index),
+            payload,
+        };
         let request = AppendRequest {
             vote: vote(),
             prev_log_id: Some(id(6)),
-            entries: vec![entry(7, Content::Blank), entry(8, Content::Normal(Payload::new("batch")))],
+            entries: vec![
+                entry(7, Content::Blank),
+                entry(8, Content::Normal(Payload::new("batch"))),
+            ],
             leader_commit: Some(id(5)),
         };
         let bytes = request.encode();
@@ -263,12 +312,18 @@ mod tests {
         assert!(matches!(&back.entries[1].payload, Content::Normal(p) if p.bytes == "batch"));
         let mut bad = bytes.to_vec();
         *bad.last_mut().unwrap() ^= 1;
-        assert_eq!(AppendRequest::decode(bad.into()).unwrap_err(), Malformed::Checksum);
+        assert_eq!(
+            AppendRequest::decode(bad.into()).unwrap_err(),
+            Malformed::Checksum
+        );
 
         let request = SnapshotRequest {
             vote: vote(),
             snapshot: RaftSnapshot {
-                meta: SnapshotMeta { last_log_id: Some(id(7)), ..SnapshotMeta::default() },
+                meta: SnapshotMeta {
+                    last_log_id: Some(id(7)),
+                    ..SnapshotMeta::default()
+                },
                 snapshot: Bytes::from_static(b"state"),
             },
         };

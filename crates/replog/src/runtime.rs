@@ -1,7 +1,8 @@
-//! openraft's async runtime. It is Tokio, except that tasks and random numbers come from the `seam` crate, so that a
-//! simulation controls when elections start.
+//! openraft's async runtime. It is Tokio, except that tasks and random numbers come from the `seam`
+//! crate, so that a simulation controls when elections start.
 
-// openraft deprecated its Tokio runtime in favor of another crate, but the feature `tokio-rt` still provides it.
+// openraft deprecated its Tokio runtime in favor of another crate, but the feature `tokio-rt` still
+// provides it.
 #![allow(deprecated)]
 
 use std::convert::Infallible;
@@ -26,7 +27,8 @@ impl AsyncRuntime for Runtime {
     type Sleep = <TokioRuntime as AsyncRuntime>::Sleep;
     type Instant = <TokioRuntime as AsyncRuntime>::Instant;
     type TimeoutError = <TokioRuntime as AsyncRuntime>::TimeoutError;
-    type Timeout<R, T: Future<Output = R> + OptionalSend> = <TokioRuntime as AsyncRuntime>::Timeout<R, T>;
+    type Timeout<R, T: Future<Output = R> + OptionalSend> =
+        <TokioRuntime as AsyncRuntime>::Timeout<R, T>;
     type ThreadLocalRng = Random;
     type Mpsc = <TokioRuntime as AsyncRuntime>::Mpsc;
     type Watch = <TokioRuntime as AsyncRuntime>::Watch;
@@ -49,11 +51,17 @@ impl AsyncRuntime for Runtime {
         TokioRuntime::sleep_until(deadline)
     }
 
-    fn timeout<R, F: Future<Output = R> + OptionalSend>(duration: Duration, future: F) -> Self::Timeout<R, F> {
+    fn timeout<R, F: Future<Output = R> + OptionalSend>(
+        duration: Duration,
+        future: F,
+    ) -> Self::Timeout<R, F> {
         TokioRuntime::timeout(duration, future)
     }
 
-    fn timeout_at<R, F: Future<Output = R> + OptionalSend>(deadline: Self::Instant, future: F) -> Self::Timeout<R, F> {
+    fn timeout_at<R, F: Future<Output = R> + OptionalSend>(
+        deadline: Self::Instant,
+        future: F,
+    ) -> Self::Timeout<R, F> {
         TokioRuntime::timeout_at(deadline, future)
     }
 
@@ -81,7 +89,9 @@ impl AsyncRuntime for Runtime {
         F: FnOnce() -> T + Send + 'static,
         T: Send + 'static,
     {
-        seam::blocking(work).await.ok_or_else(|| io::Error::other("the work panicked or the process stops"))
+        seam::blocking(work)
+            .await
+            .ok_or_else(|| io::Error::other("the work panicked or the process stops"))
     }
 }
 

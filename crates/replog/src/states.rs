@@ -1,5 +1,5 @@
-//! The RocksDB database for the groups' state: families, votes, trim points and snapshots. It is small and rarely
-//! written.
+//! The RocksDB database for the groups' state: families, votes, trim points and snapshots. It is
+//! small and rarely written.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use rocksdb::{
-    BlockBasedOptions, Cache, ColumnFamilyDescriptor, DBCompressionType, DBRecoveryMode, DBWithThreadMode, LogLevel,
-    MultiThreaded, Options, WriteBatch,
+    BlockBasedOptions, Cache, ColumnFamilyDescriptor, DBCompressionType, DBRecoveryMode,
+    DBWithThreadMode, LogLevel, MultiThreaded, Options, WriteBatch,
 };
 
 use crate::Error;
@@ -25,9 +25,10 @@ const MIB: usize = 1 << 20;
 /// The database. It is written only through [`States::put`].
 pub(crate) struct States {
     db: Db,
-    /// A file with the sequence number of the last synced write. RocksDB treats any damage in its write-ahead log as an
-    /// incomplete last write, and drops everything after it. At startup, this number shows whether RocksDB dropped
-    /// synced writes. An outdated number causes no false alarm, so the file is not synced.
+    /// A file with the sequence number of the last synced write. RocksDB treats any damage in its
+    /// write-ahead log as an incomplete last write, and drops everything after it. At startup, this
+    /// number shows whether RocksDB dropped synced writes. An outdated number causes no false
+    /// alarm, so the file is not synced.
     synced: Mutex<File>,
     pub space: Arc<Space>,
 }
@@ -41,12 +42,15 @@ impl Deref for States {
 }
 
 impl States {
-    /// Writes a batch. With `sync`, this batch and all earlier batches are durable when the call returns.
+    /// Writes a batch. With `sync`, this batch and all earlier batches are durable when the call
+    /// returns.
     pub fn put(&self, batch: WriteBatch, sync: bool) -> io::Result<()> {
         let synced = self.synced.lock();
         self.space.retry_while_full(|| {
             if !batch.is_empty() {
-                self.db.write(WriteBatch::from_data(batch.data())).map_err(as_io)?;
+                self.db
+                    .write(WriteBatch::from_data(batch.data()))
+                    .map_err(as_io)?;
             }
             if sync {
                 self.db.flush_wal(true).map_err(as_io)?;
@@ -57,22 +61,43 @@ impl States {
     }
 }
 
-/// Converts a RocksDB error to an I/O error. A full disk is temporary: writes fail until RocksDB recovers by itself.
+/// Converts a RocksDB error to an I/O error. A full disk is temporary: writes fail until RocksDB
+/// recovers by itself.
 fn as_io(error: rocksdb::Error) -> io::Error {
-    let is_full = ["No space left", "quota exceeded"].iter().any(|cause| error.as_ref().contains(cause));
-    io::Error::new(if is_full { io::ErrorKind::StorageFull } else { io::ErrorKind::Other }, error)
+    let is_full = ["No space left", "quota exceeded"]
+        .iter()
+        .any(|cause| error.as_ref().contains(cause));
+    io::Error::new(
+        if is_full {
+            io::ErrorKind::StorageFull
+        } else {
+            io::ErrorKind::Other
+        },
+        error,
+    )
 }
 
 /// Opens the database. Fails if the database has lost a synced write.
 pub(crate) fn open(path: &Path) -> Result<States, Error> {
     let (db, place) = (open_db(path)?, path.display().to_string());
-    let synced = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path.join("synced"));
+    let synced = OpenOptions::new()
+        .read(true)
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .open(path.join("synced"));
     let (synced, mut last) = (synced.map_err(|e| Error::storage(&place, e))?, [0; 8]);
-    if synced.read_exact_at(&mut last, 0).is_ok() && u64::from_le_bytes(last) > db.latest_sequence_number() {
+    if synced.read_exact_at(&mut last, 0).is_ok()
+        && u64::from_le_bytes(last) > db.latest_sequence_number()
+    {
         let what = "the database of votes and trim points lost its last writes";
         return Err(Error::corrupt(&place, None, what.to_owned()));
     }
-    Ok(States { db, synced: Mutex::new(synced), space: Space::open(path).map_err(|e| Error::storage(&place, e))? })
+    Ok(States {
+        db,
+        synced: Mutex::new(synced),
+        space: Space::open(path).map_err(|e| Error::storage(&place, e))?,
+    })
 }
 
 /// Opens the database with its existing column families.
@@ -85,9 +110,14 @@ fn open_db(path: &Path) -> Result<Db, Error> {
     } else {
         vec![rocksdb::DEFAULT_COLUMN_FAMILY_NAME.to_owned()]
     };
-    let families = names.into_iter().map(|name| ColumnFamilyDescriptor::new(name, options.clone()));
+    let families = names
+        .into_iter()
+        .map(|name| ColumnFamilyDescriptor::new(name, options.clone()));
     Db::open_cf_descriptors(&options, path, families).map_err(|e| {
-        match ["lock file", "lock hold"].iter().any(|said| e.as_ref().contains(said)) {
+        match ["lock file", "lock hold"]
+            .iter()
+            .any(|said| e.as_ref().contains(said))
+        {
             true => Error::InUse { place },
             false => Error::storage(&place, e),
         }

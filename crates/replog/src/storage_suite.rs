@@ -22,7 +22,10 @@ impl StateMachine for NoState {
     }
 
     fn snapshot(&self) -> Result<Snapshot, BoxError> {
-        Ok(Snapshot { position: 0, data: Bytes::new() })
+        Ok(Snapshot {
+            position: 0,
+            data: Bytes::new(),
+        })
     }
 
     fn restore(&self, _position: u64, _data: Bytes) -> Result<(), BoxError> {
@@ -53,20 +56,40 @@ impl StoreBuilder<TypeConfig, LogStorage, Machine, Guard> for Builder {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn segments_pass_with_a_tail() {
-    Suite::test_all(Builder { keep_tail: true, memory: false }).await.unwrap();
+    Suite::test_all(Builder {
+        keep_tail: true,
+        memory: false,
+    })
+    .await
+    .unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn segments_pass_without_a_tail() {
-    Suite::test_all(Builder { keep_tail: false, memory: false }).await.unwrap();
+    Suite::test_all(Builder {
+        keep_tail: false,
+        memory: false,
+    })
+    .await
+    .unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_simulated_disk_passes_with_a_tail() {
-    Suite::test_all(Builder { keep_tail: true, memory: true }).await.unwrap();
+    Suite::test_all(Builder {
+        keep_tail: true,
+        memory: true,
+    })
+    .await
+    .unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_simulated_disk_passes_without_a_tail() {
-    Suite::test_all(Builder { keep_tail: false, memory: true }).await.unwrap();
+    Suite::test_all(Builder {
+        keep_tail: false,
+        memory: true,
+    })
+    .await
+    .unwrap();
 }

@@ -23,7 +23,8 @@ use crate::{Error, StoreOptions, states};
 
 /// Stores the logs of one node. All groups share its segment files and its single writer thread.
 ///
-/// Dropping the store stops the writer after the queued requests. Groups that are still open then fail.
+/// Dropping the store stops the writer after the queued requests. Groups that are still open then
+/// fail.
 pub struct Store {
     /// The store's location, for error messages.
     place: String,
@@ -31,7 +32,8 @@ pub struct Store {
     /// Tracks the free disk space. `None` on a simulated disk.
     pub(crate) space: Option<Arc<Space>>,
     open: Mutex<HashSet<String>>,
-    /// The thread that writes segments. `None` for a simulated disk, whose writer is a task that ends by itself.
+    /// The thread that writes segments. `None` for a simulated disk, whose writer is a task that
+    /// ends by itself.
     writer: Mutex<Option<JoinHandle<()>>>,
 }
 
@@ -76,7 +78,14 @@ impl Store {
             .map_err(|e| Error::storage(&place, e))?;
         let send = Box::new(move |request| requests.send(request).is_ok());
         let space = disk.db.space.clone();
-        Ok(Self::on(place, Arc::new(disk), progress, &options, send, Some((writer, space))))
+        Ok(Self::on(
+            place,
+            Arc::new(disk),
+            progress,
+            &options,
+            send,
+            Some((writer, space)),
+        ))
     }
 
     /// Opens the store on a simulated disk, with a writer that is a task of the current Tokio
@@ -85,9 +94,17 @@ impl Store {
         let disk = disk.attach();
         let progress = Arc::new(Progress::default());
         let (requests, queue) = tokio::sync::mpsc::unbounded_channel();
-        seam::spawn(MemoryWriter::new(disk.clone(), progress.clone(), &options).run(queue)).detach();
+        seam::spawn(MemoryWriter::new(disk.clone(), progress.clone(), &options).run(queue))
+            .detach();
         let send = Box::new(move |request| requests.send(request).is_ok());
-        Self::on("the simulated disk".to_owned(), Arc::new(disk), progress, &options, send, None)
+        Self::on(
+            "the simulated disk".to_owned(),
+            Arc::new(disk),
+            progress,
+            &options,
+            send,
+            None,
+        )
     }
 
     fn on(
@@ -100,8 +117,20 @@ impl Store {
     ) -> Arc<Self> {
         let (writer, space) = real.unzip();
         let (tail_total, tail_budget) = (Arc::default(), options.tail_cache_bytes);
-        let core = StoreCore { disk, progress, tail_total, tail_budget, requests };
-        Arc::new(Self { place, space, core: Arc::new(core), open: Mutex::default(), writer: Mutex::new(writer) })
+        let core = StoreCore {
+            disk,
+            progress,
+            tail_total,
+            tail_budget,
+            requests,
+        };
+        Arc::new(Self {
+            place,
+            space,
+            core: Arc::new(core),
+            open: Mutex::default(),
+            writer: Mutex::new(writer),
+        })
     }
 
     /// Returns the groups that are stored here, open or not, sorted by name.
@@ -113,9 +142,14 @@ impl Store {
     pub fn drop_group(&self, name: &str) -> Result<(), Error> {
         let open = self.open.lock();
         if open.contains(name) {
-            return Err(Error::AlreadyOpen { group: name.to_owned() });
+            return Err(Error::AlreadyOpen {
+                group: name.to_owned(),
+            });
         }
-        self.core.disk.drop_family(name).map_err(|e| self.failed(e))?;
+        self.core
+            .disk
+            .drop_family(name)
+            .map_err(|e| self.failed(e))?;
         self.forget_state(name)
     }
 
@@ -131,16 +165,23 @@ impl Store {
         }
     }
 
-    /// Opens or creates a group's log. With `keep_tail`, recent entries stay cached in memory after they are applied.
+    /// Opens or creates a group's log. With `keep_tail`, recent entries stay cached in memory after
+    /// they are applied.
     pub(crate) fn open_log(&self, name: &str, keep_tail: bool) -> Result<Arc<GroupLog>, Error> {
         let mut open = self.open.lock();
         if open.contains(name) {
-            return Err(Error::AlreadyOpen { group: name.to_owned() });
+            return Err(Error::AlreadyOpen {
+                group: name.to_owned(),
+            });
         }
         if !self.core.disk.has_family(name) {
-            // Delete any old state under this name. It is left behind if a crash interrupts the deletion of a group.
+            // Delete any old state under this name. It is left behind if a crash interrupts the
+            // deletion of a group.
             self.forget_state(name)?;
-            self.core.disk.create_family(name).map_err(|e| self.failed(e))?;
+            self.core
+                .disk
+                .create_family(name)
+                .map_err(|e| self.failed(e))?;
         }
         let log = Arc::new(GroupLog::load(name, self.core.clone(), keep_tail)?);
         open.insert(name.to_owned());
@@ -153,7 +194,10 @@ impl Store {
 
     fn forget_state(&self, name: &str) -> Result<(), Error> {
         let keys = StateKey::ALL.map(|key| key.of(name));
-        self.core.disk.delete_states(&keys).map_err(|e| self.failed(e))
+        self.core
+            .disk
+            .delete_states(&keys)
+            .map_err(|e| self.failed(e))
     }
 
     fn failed(&self, error: DiskError) -> Error {
@@ -167,7 +211,11 @@ impl Store {
 
 impl StoreCore {
     pub fn send(&self, request: Request) -> io::Result<()> {
-        if (self.requests)(request) { Ok(()) } else { Err(io::Error::other("the store is shut down")) }
+        if (self.requests)(request) {
+            Ok(())
+        } else {
+            Err(io::Error::other("the store is shut down"))
+        }
     }
 }
 

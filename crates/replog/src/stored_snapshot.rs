@@ -1,4 +1,5 @@
-//! The encoding of a group's snapshot: its last entry, the membership at that point, and the state machine's data.
+//! The encoding of a group's snapshot: its last entry, the membership at that point, and the state
+//! machine's data.
 
 use bytes::{BufMut, Bytes};
 
@@ -8,7 +9,8 @@ use crate::raft_types::{RaftSnapshot, SnapshotMeta};
 const VERSION: u8 = 1;
 const BODY_AT: usize = 5;
 
-/// Encodes a snapshot as: version, crc32c of the remaining bytes, last covered entry, membership, and data.
+/// Encodes a snapshot as: version, crc32c of the remaining bytes, last covered entry, membership,
+/// and data.
 pub(crate) fn encode(meta: &SnapshotMeta, data: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(data.len() + 256);
     out.put_u8(VERSION);
@@ -32,8 +34,14 @@ pub(crate) fn decode(bytes: Bytes) -> Result<RaftSnapshot, Malformed> {
     if reader.u32()? != crc {
         return Err(Malformed::Checksum);
     }
-    let meta = SnapshotMeta { last_log_id: reader.log_id_opt()?, last_membership: reader.stored_membership()? };
-    Ok(RaftSnapshot { meta, snapshot: reader.rest() })
+    let meta = SnapshotMeta {
+        last_log_id: reader.log_id_opt()?,
+        last_membership: reader.stored_membership()?,
+    };
+    Ok(RaftSnapshot {
+        meta,
+        snapshot: reader.rest(),
+    })
 }
 
 #[cfg(test)]
@@ -45,7 +53,13 @@ mod tests {
     #[test]
     fn round_trip_and_damage() {
         let meta = SnapshotMeta {
-            last_log_id: Some(LogId::new(LeaderId { term: 2, node_id: 1 }, 17)),
+            last_log_id: Some(LogId::new(
+                LeaderId {
+                    term: 2,
+                    node_id: 1,
+                },
+                17,
+            )),
             ..SnapshotMeta::default()
         };
         let stored = encode(&meta, b"state");

@@ -1,5 +1,5 @@
-//! Keeps a group's newest entries in memory. They can be read before they are synced, keep their decoded form for
-//! `apply`, and go to followers without a disk read.
+//! Keeps a group's newest entries in memory. They can be read before they are synced, keep their
+//! decoded form for `apply`, and go to followers without a disk read.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -22,7 +22,13 @@ pub(crate) struct Tail {
 
 impl Tail {
     pub fn new(total: Arc<AtomicUsize>, budget: usize, keep: bool) -> Self {
-        Self { entries: VecDeque::new(), bytes: 0, total, budget, keep }
+        Self {
+            entries: VecDeque::new(),
+            bytes: 0,
+            total,
+            budget,
+            keep,
+        }
     }
 
     pub fn bytes(&self) -> usize {
@@ -35,7 +41,11 @@ impl Tail {
     }
 
     pub fn push(&mut self, entry: Entry) {
-        if self.entries.back().is_some_and(|e| e.log_id.index + 1 != entry.log_id.index) {
+        if self
+            .entries
+            .back()
+            .is_some_and(|e| e.log_id.index + 1 != entry.log_id.index)
+        {
             self.clear();
         }
         let len = record::stored_len(&entry);
@@ -55,14 +65,18 @@ impl Tail {
     /// Drops an applied entry's decoded form: the state machine has it now.
     pub fn forget_decoded(&mut self, index: u64) {
         let Some(first) = self.first() else { return };
-        let Some(at) = index.checked_sub(first) else { return };
-        if let Some(Content::Normal(payload)) = self.entries.get_mut(at as usize).map(|e| &mut e.payload) {
+        let Some(at) = index.checked_sub(first) else {
+            return;
+        };
+        if let Some(Content::Normal(payload)) =
+            self.entries.get_mut(at as usize).map(|e| &mut e.payload)
+        {
             payload.decoded = None;
         }
     }
 
-    /// Evicts entries to stay within the memory budget. It evicts only entries before position `end`, because later
-    /// entries may not be synced and applied yet.
+    /// Evicts entries to stay within the memory budget. It evicts only entries before position
+    /// `end`, because later entries may not be synced and applied yet.
     pub fn evict_before(&mut self, end: u64) {
         while self.first().is_some_and(|first| first < end)
             && (!self.keep || self.total.load(Ordering::Relaxed) > self.budget)
@@ -121,7 +135,13 @@ mod tests {
 
     fn entry(index: u64) -> Entry {
         Entry {
-            log_id: LogId::new(LeaderId { term: 1, node_id: 1 }, index),
+            log_id: LogId::new(
+                LeaderId {
+                    term: 1,
+                    node_id: 1,
+                },
+                index,
+            ),
             payload: Content::Normal(Payload::with_decoded(vec![0; 78], Arc::new(index))),
         }
     }
@@ -163,8 +183,10 @@ mod tests {
         (1..4).for_each(|i| tail.push(entry(i)));
         tail.forget_decoded(2);
         tail.forget_decoded(7);
-        let decoded: Vec<bool> =
-            tail.range(0, 9).map(|e| matches!(&e.payload, Content::Normal(p) if p.decoded.is_some())).collect();
+        let decoded: Vec<bool> = tail
+            .range(0, 9)
+            .map(|e| matches!(&e.payload, Content::Normal(p) if p.decoded.is_some()))
+            .collect();
         assert_eq!(decoded, [true, false, true]);
     }
 }

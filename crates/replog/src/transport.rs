@@ -5,7 +5,8 @@ use bytes::Bytes;
 
 use crate::NodeId;
 
-/// The kind of a request. Each variant's number is sent over the network, so it is part of the protocol.
+/// The kind of a request. Each variant's number is sent over the network, so it is part of the
+/// protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum RpcKind {
@@ -29,9 +30,15 @@ impl RpcKind {
 
     /// Returns the kind with this number, or `None` if this build does not know it.
     pub fn from_u8(number: u8) -> Option<Self> {
-        [Self::Append, Self::Vote, Self::PreVote, Self::Snapshot, Self::TransferLeader]
-            .into_iter()
-            .find(|kind| kind.as_u8() == number)
+        [
+            Self::Append,
+            Self::Vote,
+            Self::PreVote,
+            Self::Snapshot,
+            Self::TransferLeader,
+        ]
+        .into_iter()
+        .find(|kind| kind.as_u8() == number)
     }
 }
 
@@ -58,8 +65,9 @@ pub enum TransportError {
     },
 }
 
-/// Sends a message to a node and returns the result of its [`Host::handle_rpc`](crate::Host::handle_rpc). The caller
-/// enforces timeouts by dropping the future.
+/// Sends a message to a node and returns the result of its
+/// [`Host::handle_rpc`](crate::Host::handle_rpc). The caller enforces timeouts by dropping the
+/// future.
 #[async_trait]
 pub trait Transport: Send + Sync + 'static {
     /// Sends `body` to the group on the node and waits for the answer.

@@ -33,7 +33,11 @@ async fn all_nodes_apply_the_same(disk: fn() -> Disk) {
     assert!(applied.len() >= 50);
     let leader = cluster.leader(&ALL).await;
     for follower in others(leader) {
-        let error = cluster.group(follower).append(Payload::new("x")).await.unwrap_err();
+        let error = cluster
+            .group(follower)
+            .append(Payload::new("x"))
+            .await
+            .unwrap_err();
         let addr = format!("node-{leader}");
         assert!(
             matches!(&error, Error::NotLeader { leader: Some((id, at)), .. } if *id == leader && *at == addr),
@@ -41,8 +45,16 @@ async fn all_nodes_apply_the_same(disk: fn() -> Disk) {
         );
         assert!(error.is_retryable());
         let last = applied.last().unwrap().0;
-        cluster.group(follower).wait_applied(last, PATIENCE).await.unwrap();
-        let read = cluster.group(follower).read_from(0, usize::MAX).await.unwrap();
+        cluster
+            .group(follower)
+            .wait_applied(last, PATIENCE)
+            .await
+            .unwrap();
+        let read = cluster
+            .group(follower)
+            .read_from(0, usize::MAX)
+            .await
+            .unwrap();
         assert_eq!(read, applied);
     }
     let status = cluster.group(leader).status();
@@ -61,7 +73,8 @@ async fn a_lost_leader_is_replaced_and_nothing_acknowledged_is_lost(disk: fn() -
         cluster.network.isolate(old);
         // The old leader still believes that it leads, but gets no quorum.
         let stuck = cluster.group(old).clone();
-        let stuck = tokio::spawn(async move { stuck.append(Payload::new("never acknowledged")).await });
+        let stuck =
+            tokio::spawn(async move { stuck.append(Payload::new("never acknowledged")).await });
         let rest = others(old);
         for i in 20..40 {
             let text = format!("{round}/{i}");
@@ -74,7 +87,12 @@ async fn a_lost_leader_is_replaced_and_nothing_acknowledged_is_lost(disk: fn() -
     }
     let applied = cluster.settle(&acked.last().unwrap().1).await;
     for (position, text) in acked {
-        assert!(applied.iter().any(|(at, bytes)| *at == position && *bytes == text), "{text} is lost");
+        assert!(
+            applied
+                .iter()
+                .any(|(at, bytes)| *at == position && *bytes == text),
+            "{text} is lost"
+        );
     }
 }
 
@@ -111,10 +129,17 @@ async fn a_follower_behind_the_trim_starts_at_the_watermark(disk: fn() -> Disk) 
     for id in &rest {
         let group = cluster.group(*id);
         group.wait_applied(watermark, PATIENCE).await.unwrap();
-        cluster.state(*id).flushed.store(watermark, Ordering::Relaxed);
+        cluster
+            .state(*id)
+            .flushed
+            .store(watermark, Ordering::Relaxed);
         group.trim(watermark).await.unwrap();
-        // The purge may be delayed, because a leader keeps entries that it is still sending to a follower.
-        eventually("the purge", || group.status().first_position == watermark + 1).await;
+        // The purge may be delayed, because a leader keeps entries that it is still sending to a
+        // follower.
+        eventually("the purge", || {
+            group.status().first_position == watermark + 1
+        })
+        .await;
     }
     cluster.network.heal();
     cluster.state(behind).wait_text("in the log").await;
@@ -122,7 +147,12 @@ async fn a_follower_behind_the_trim_starts_at_the_watermark(disk: fn() -> Disk) 
     assert_eq!(cluster.group(behind).watermark(), watermark);
     cluster.append(&ALL, "after").await;
     cluster.state(behind).wait_text("after").await;
-    assert!(!cluster.state(behind).texts().contains(&"flushed 29".to_owned()));
+    assert!(
+        !cluster
+            .state(behind)
+            .texts()
+            .contains(&"flushed 29".to_owned())
+    );
 }
 
 async fn nodes_restart_one_by_one(disk: fn() -> Disk) {
@@ -138,14 +168,20 @@ async fn nodes_restart_one_by_one(disk: fn() -> Disk) {
         assert!(rest.contains(&leader), "{led}");
         let text = format!("while {id} is away");
         acked.push((cluster.append(&rest, &text).await, text));
-        // The node starts with an empty state, and recovers it from its own log and from the other nodes.
+        // The node starts with an empty state, and recovers it from its own log and from the other
+        // nodes.
         cluster.start_node(id, Recorder::new()).await;
         patiently(cluster.group(id).wait_replayed()).await.unwrap();
         cluster.settle(&acked.last().unwrap().1).await;
     }
     let applied = cluster.settle(&acked.last().unwrap().1).await;
     for (position, text) in acked {
-        assert!(applied.iter().any(|(at, bytes)| *at == position && *bytes == text), "{text} is lost");
+        assert!(
+            applied
+                .iter()
+                .any(|(at, bytes)| *at == position && *bytes == text),
+            "{text} is lost"
+        );
     }
 }
 
@@ -153,9 +189,16 @@ async fn without_a_quorum_nothing_is_acknowledged(disk: fn() -> Disk) {
     let cluster = Cluster::start(disk).await;
     let leader = cluster.leader(&ALL).await;
     ALL.iter().for_each(|id| cluster.network.isolate(*id));
-    let error = cluster.group(leader).append(Payload::new("alone")).await.unwrap_err();
+    let error = cluster
+        .group(leader)
+        .append(Payload::new("alone"))
+        .await
+        .unwrap_err();
     assert!(error.is_retryable(), "{error}");
-    let nobody = cluster.group(leader).wait_applied(1_000_000, Duration::from_millis(10)).await;
+    let nobody = cluster
+        .group(leader)
+        .wait_applied(1_000_000, Duration::from_millis(10))
+        .await;
     assert!(matches!(nobody, Err(Error::Timeout { .. })));
     cluster.network.heal();
     cluster.append(&ALL, "together").await;

@@ -23,7 +23,8 @@ fn nothing_acknowledged_is_lost_on_a_simulated_disk() {
     survive_crashes(&Disk::memory());
 }
 
-/// Crashes a node repeatedly during appends, and checks after each restart that no acknowledged entry is lost.
+/// Crashes a node repeatedly during appends, and checks after each restart that no acknowledged
+/// entry is lost.
 fn survive_crashes(disk: &Disk) {
     let acked: Arc<Mutex<BTreeSet<(u64, String)>>> = Arc::default();
     let watermark = Arc::new(AtomicU64::new(0));
@@ -41,7 +42,9 @@ fn survive_crashes(disk: &Disk) {
                 tokio::spawn(async move {
                     for i in 0.. {
                         let text = format!("{life}/{writer}/{i} {}", "x".repeat(writer * 500));
-                        let Ok(appended) = group.append(Payload::new(text.clone())).await else { return };
+                        let Ok(appended) = group.append(Payload::new(text.clone())).await else {
+                            return;
+                        };
                         acked.lock().insert((appended.position, text));
                         if enough.send(appended.position).await.is_err() {
                             return;
@@ -51,7 +54,10 @@ fn survive_crashes(disk: &Disk) {
             }
             let mut last = 0;
             for n in 0..400 {
-                last = tokio::time::timeout(PATIENCE, count.recv()).await.unwrap().unwrap();
+                last = tokio::time::timeout(PATIENCE, count.recv())
+                    .await
+                    .unwrap()
+                    .unwrap();
                 if n == 200 {
                     state.flushed.store(last, Ordering::Relaxed);
                     group.trim(last).await.unwrap();
@@ -75,18 +81,34 @@ fn check(acked: &BTreeSet<(u64, String)>, state: &Recorder, watermark: u64) {
         .into_iter()
         .map(|(position, bytes)| (position, String::from_utf8(bytes.to_vec()).unwrap()))
         .collect();
-    let beyond: BTreeSet<_> = acked.iter().filter(|(position, _)| *position > watermark).cloned().collect();
+    let beyond: BTreeSet<_> = acked
+        .iter()
+        .filter(|(position, _)| *position > watermark)
+        .cloned()
+        .collect();
     let lost: Vec<_> = beyond.difference(&applied).collect();
-    assert!(lost.is_empty(), "{} of {} lost: {lost:?}", lost.len(), beyond.len());
+    assert!(
+        lost.is_empty(),
+        "{} of {} lost: {lost:?}",
+        lost.len(),
+        beyond.len()
+    );
 }
 
 /// Writes ten entries, shuts the log down, and returns the first entry's position.
 async fn ten_entries(disk: &Disk) -> u64 {
     let host = single(disk);
     let group = open(&host, alone("logs-0"), Recorder::new()).await;
-    let first = group.append(Payload::new("batch 0")).await.unwrap().position;
+    let first = group
+        .append(Payload::new("batch 0"))
+        .await
+        .unwrap()
+        .position;
     for i in 1..10 {
-        group.append(Payload::new(format!("batch {i}"))).await.unwrap();
+        group
+            .append(Payload::new(format!("batch {i}")))
+            .await
+            .unwrap();
     }
     host.shutdown().await.unwrap();
     first
@@ -96,11 +118,18 @@ async fn ten_entries(disk: &Disk) -> u64 {
 fn damage(disk: &Disk, batch: &str, change: impl Fn(&mut [u8])) {
     /// The size of the record header that precedes a batch, in bytes.
     const HEADER: usize = 22;
-    let Disk::Files(dir) = disk else { panic!("only files can be damaged") };
+    let Disk::Files(dir) = disk else {
+        panic!("only files can be damaged")
+    };
     for entry in std::fs::read_dir(dir.path().join("segments")).unwrap() {
         let path = entry.unwrap().path();
         let mut bytes = std::fs::read(&path).unwrap();
-        let Some(at) = bytes.windows(batch.len()).position(|window| window == batch.as_bytes()) else { continue };
+        let Some(at) = bytes
+            .windows(batch.len())
+            .position(|window| window == batch.as_bytes())
+        else {
+            continue;
+        };
         change(&mut bytes[at - HEADER..at + batch.len()]);
         return std::fs::write(path, bytes).unwrap();
     }
@@ -119,7 +148,8 @@ async fn damaged_entries_are_found() {
     let flip: Change = |record| *record.last_mut().unwrap() ^= 1;
     let newer: Change = |record| record[0] = 9;
     let zeros: Change = |record| record.fill(0);
-    // Damage in the last batch must be reported too, because a cleanly closed log cannot end in an incomplete write.
+    // Damage in the last batch must be reported too, because a cleanly closed log cannot end in an
+    // incomplete write.
     for batch in [4, 9] {
         for (what, change) in [("flip", flip), ("newer", newer), ("zeros", zeros)] {
             let disk = Disk::files();
@@ -148,8 +178,16 @@ async fn a_trimmed_log_without_its_snapshot_does_not_open() {
         kit::eventually("the purge", || group.status().first_position > position).await;
         host.shutdown().await.unwrap();
     }
-    let Disk::Files(dir) = &disk else { panic!("a database is damaged") };
-    DB::open_default(dir.path()).unwrap().delete("logs-0\0s").unwrap();
+    let Disk::Files(dir) = &disk else {
+        panic!("a database is damaged")
+    };
+    DB::open_default(dir.path())
+        .unwrap()
+        .delete("logs-0\0s")
+        .unwrap();
     let error = open_error(&disk).await;
-    assert!(matches!(error, Error::Corrupt { position: None, .. }), "{error}");
+    assert!(
+        matches!(error, Error::Corrupt { position: None, .. }),
+        "{error}"
+    );
 }

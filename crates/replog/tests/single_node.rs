@@ -31,7 +31,10 @@ async fn append_read_trim_restart(disk: fn() -> Disk) {
         let state = Recorder::new();
         let group = open(&host, alone("logs-0"), state.clone()).await;
         for i in 0..20 {
-            let appended = group.append(Payload::new(format!("batch {i}"))).await.unwrap();
+            let appended = group
+                .append(Payload::new(format!("batch {i}")))
+                .await
+                .unwrap();
             assert_eq!(appended.response, appended.position.to_string());
             positions.push(appended.position);
         }
@@ -48,10 +51,19 @@ async fn append_read_trim_restart(disk: fn() -> Disk) {
         state.flushed.store(positions[9], Ordering::Relaxed);
         group.trim(positions[15]).await.unwrap();
         assert_eq!(group.watermark(), positions[9]);
-        eventually("the purge", || group.status().first_position == positions[10]).await;
+        eventually("the purge", || {
+            group.status().first_position == positions[10]
+        })
+        .await;
         let trimmed = group.read_from(positions[3], 100).await.unwrap_err();
-        assert!(matches!(trimmed, Error::Trimmed { first, .. } if first == positions[10]), "{trimmed}");
-        assert_eq!(group.read_from(0, 1 << 20).await.unwrap(), state.entries()[10..]);
+        assert!(
+            matches!(trimmed, Error::Trimmed { first, .. } if first == positions[10]),
+            "{trimmed}"
+        );
+        assert_eq!(
+            group.read_from(0, 1 << 20).await.unwrap(),
+            state.entries()[10..]
+        );
         group.shutdown().await.unwrap();
         let closed = group.append(Payload::new("late")).await.unwrap_err();
         assert!(matches!(closed, Error::ShutDown { .. }), "{closed}");
@@ -66,10 +78,19 @@ async fn append_read_trim_restart(disk: fn() -> Disk) {
     assert_eq!(state.texts(), expected);
     let next = group.append(Payload::new("after")).await.unwrap();
     assert!(next.position > positions[19]);
-    assert_eq!(group.read_from(positions[19] + 1, 100).await.unwrap(), [(next.position, Bytes::from("after"))]);
+    assert_eq!(
+        group.read_from(positions[19] + 1, 100).await.unwrap(),
+        [(next.position, Bytes::from("after"))]
+    );
     let status = group.status();
-    assert_eq!((status.applied, status.last_position), (next.position, next.position));
-    assert!(status.log_bytes > 100 && status.failure.is_none(), "{status:?}");
+    assert_eq!(
+        (status.applied, status.last_position),
+        (next.position, next.position)
+    );
+    assert!(
+        status.log_bytes > 100 && status.failure.is_none(),
+        "{status:?}"
+    );
     host.shutdown().await.unwrap();
 }
 
@@ -83,7 +104,10 @@ async fn the_decoded_form_rides_along_once(disk: fn() -> Disk) {
         let payload = Payload::with_decoded("spans", decoded.clone());
         group.append(payload).await.unwrap();
         // The log has dropped the decoded form, so only the state machine keeps it alive.
-        eventually("the decoded form let go", || Arc::strong_count(&decoded) == 1).await;
+        eventually("the decoded form let go", || {
+            Arc::strong_count(&decoded) == 1
+        })
+        .await;
     }
     assert_eq!(state.decoded.load(Ordering::Relaxed), 10);
     // Applied entries are dropped from memory, because there is no follower to send them to.
@@ -106,7 +130,10 @@ async fn a_snapshot_ahead_of_the_log_is_refused(disk: fn() -> Disk) {
     let position = group.append(Payload::new("a")).await.unwrap().position;
     state.flushed.store(position + 7, Ordering::Relaxed);
     let refused = group.trim(position).await.unwrap_err();
-    assert!(matches!(refused, Error::StateMachine { .. }) && !refused.is_retryable(), "{refused}");
+    assert!(
+        matches!(refused, Error::StateMachine { .. }) && !refused.is_retryable(),
+        "{refused}"
+    );
     state.flushed.store(position, Ordering::Relaxed);
     group.trim(position).await.unwrap();
     assert_eq!(group.watermark(), position);
@@ -121,7 +148,11 @@ async fn full_state_survives_a_trim(disk: fn() -> Disk) {
         let host = single(&disk);
         let group = open(&host, alone("meta"), Arc::new(Ledger::default())).await;
         for (i, line) in lines.iter().enumerate() {
-            let position = group.append(Payload::new(line.clone())).await.unwrap().position;
+            let position = group
+                .append(Payload::new(line.clone()))
+                .await
+                .unwrap()
+                .position;
             if i % 20 == 19 {
                 group.trim(position).await.unwrap();
                 assert_eq!(group.watermark(), position);
@@ -133,7 +164,10 @@ async fn full_state_survives_a_trim(disk: fn() -> Disk) {
     let ledger = Arc::new(Ledger::default());
     let group = open(&host, alone("meta"), ledger.clone()).await;
     assert_eq!(ledger.0.lock().1, lines);
-    assert_eq!(group.append(Payload::new("next")).await.unwrap().response, "51");
+    assert_eq!(
+        group.append(Payload::new("next")).await.unwrap().response,
+        "51"
+    );
     host.shutdown().await.unwrap();
 }
 
@@ -146,7 +180,10 @@ async fn many_groups_share_syncs(disk: fn() -> Disk) {
     let mut groups = Vec::new();
     for i in 0..GROUPS {
         let state = Recorder::new();
-        groups.push((open(&host, alone(&format!("logs-{i}")), state.clone()).await, state));
+        groups.push((
+            open(&host, alone(&format!("logs-{i}")), state.clone()).await,
+            state,
+        ));
     }
     let before = host.store().stats();
     let mut writers = Vec::new();
@@ -155,7 +192,10 @@ async fn many_groups_share_syncs(disk: fn() -> Disk) {
             let group = group.clone();
             writers.push(tokio::spawn(async move {
                 for i in 0..APPENDS {
-                    group.append(Payload::new(format!("{writer}-{i}"))).await.unwrap();
+                    group
+                        .append(Payload::new(format!("{writer}-{i}")))
+                        .await
+                        .unwrap();
                 }
             }));
         }
@@ -169,7 +209,10 @@ async fn many_groups_share_syncs(disk: fn() -> Disk) {
     assert!(syncs * 4 < entries, "{syncs} syncs for {entries} entries");
     for (group, state) in &groups {
         assert_eq!(state.entries().len(), WRITERS * APPENDS);
-        assert_eq!(group.read_from(0, usize::MAX).await.unwrap(), state.entries());
+        assert_eq!(
+            group.read_from(0, usize::MAX).await.unwrap(),
+            state.entries()
+        );
     }
     host.shutdown().await.unwrap();
 }
@@ -183,7 +226,10 @@ async fn groups_are_dropped_with_all_they_have(disk: fn() -> Disk) {
     let position = group.append(Payload::new("a")).await.unwrap().position;
     state.flushed.store(position, Ordering::Relaxed);
     group.trim(position).await.unwrap();
-    assert!(matches!(host.store().drop_group("logs-0"), Err(Error::AlreadyOpen { .. })));
+    assert!(matches!(
+        host.store().drop_group("logs-0"),
+        Err(Error::AlreadyOpen { .. })
+    ));
     let twice = host.open_group(alone("logs-0"), Recorder::new()).await;
     assert!(matches!(twice, Err(Error::AlreadyOpen { .. })));
     host.drop_group("logs-0").await.unwrap();
@@ -191,7 +237,14 @@ async fn groups_are_dropped_with_all_they_have(disk: fn() -> Disk) {
     // A new group with the same name has no data from the old one.
     let state = Recorder::new();
     let group = open(&host, alone("logs-0"), state.clone()).await;
-    assert_eq!((group.watermark(), state.entries().len(), state.restored.lock().len()), (0, 0, 0));
+    assert_eq!(
+        (
+            group.watermark(),
+            state.entries().len(),
+            state.restored.lock().len()
+        ),
+        (0, 0, 0)
+    );
     host.shutdown().await.unwrap();
 }
 
@@ -211,14 +264,18 @@ async fn a_group_of_one_leads_at_once(disk: fn() -> Disk) {
     }
 }
 
-/// A group's only member must confirm its leadership only after it has replayed all acknowledged entries.
+/// A group's only member must confirm its leadership only after it has replayed all acknowledged
+/// entries.
 async fn a_group_of_one_confirms_what_it_has_applied(disk: fn() -> Disk) {
     let disk = disk();
     let mut acked = Vec::new();
     for start in 0..4 {
         let host = single(&disk);
         let state = Recorder::new();
-        let group = host.open_group(alone("logs-0"), state.clone()).await.unwrap();
+        let group = host
+            .open_group(alone("logs-0"), state.clone())
+            .await
+            .unwrap();
         let confirmed = async {
             // Retry, because `confirm_leader` fails until the node has been elected.
             while let Err(error) = group.confirm_leader().await {
@@ -246,11 +303,31 @@ async fn options_that_cannot_work_are_named(disk: fn() -> Disk) {
     let disk = disk();
     let host = single(&disk);
     for name in ["", "default", "a\0b"] {
-        let error = host.open_group(alone(name), Recorder::new()).await.err().unwrap();
-        assert!(matches!(error, Error::InvalidOption { option: "name", .. }), "{error}");
+        let error = host
+            .open_group(alone(name), Recorder::new())
+            .await
+            .err()
+            .unwrap();
+        assert!(
+            matches!(error, Error::InvalidOption { option: "name", .. }),
+            "{error}"
+        );
     }
     let mut others = alone("logs-0");
     others.members = [(2, "two".to_owned())].into();
-    let error = host.open_group(others, Recorder::new()).await.err().unwrap();
-    assert!(matches!(error, Error::InvalidOption { option: "members", .. }), "{error}");
+    let error = host
+        .open_group(others, Recorder::new())
+        .await
+        .err()
+        .unwrap();
+    assert!(
+        matches!(
+            error,
+            Error::InvalidOption {
+                option: "members",
+                ..
+            }
+        ),
+        "{error}"
+    );
 }

@@ -1,5 +1,6 @@
-//! Routes telemetry to the active partitions of a signal by consistent hashing. Also decides which partitions a tenant
-//! may use, and how many of them a service is spread over. Pure: no I/O, no clock.
+//! Routes telemetry to the active partitions of a signal by consistent hashing. Also decides which
+//! partitions a tenant may use, and how many of them a service is spread over. Pure: no I/O, no
+//! clock.
 //!
 //! ```
 //! use bonghwa_model::TenantId;

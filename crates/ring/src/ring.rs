@@ -1,5 +1,5 @@
-//! A consistent hash ring with 128 points per partition. It finds the partitions that a service writes to. Shuffle
-//! sharding decides which partitions a tenant may use.
+//! A consistent hash ring with 128 points per partition. It finds the partitions that a service
+//! writes to. Shuffle sharding decides which partitions a tenant may use.
 
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
@@ -10,24 +10,27 @@ use hashring::HashRing;
 use crate::shuffle::{self, TenantRing};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-/// The number of ring points per partition. With 128, the partitions' loads differ by about a tenth at most.
+/// The number of ring points per partition. With 128, the partitions' loads differ by about a tenth
+/// at most.
 pub const VIRTUAL_NODES: usize = 128;
 
-/// Hashes a tenant and a service to a position on the ring. The hash must never change, because old and new
-/// distributors run side by side during an upgrade.
+/// Hashes a tenant and a service to a position on the ring. The hash must never change, because old
+/// and new distributors run side by side during an upgrade.
 pub fn key(tenant: &TenantId, service: &str) -> u64 {
     xxh3_64_with_seed(service.as_bytes(), xxh3_64(tenant.as_str().as_bytes()))
 }
 
-/// The consistent hash ring of one signal's active partitions. It is immutable: when the partitions change, the caller
-/// builds a new ring.
+/// The consistent hash ring of one signal's active partitions. It is immutable: when the partitions
+/// change, the caller builds a new ring.
 #[derive(Clone, Debug)]
 pub struct Ring {
     members: Vec<Member>,
     points: HashRing<Point>,
-    /// Lists the points of the ring in order. Each item is the index of the partition that owns the point.
+    /// Lists the points of the ring in order. Each item is the index of the partition that owns the
+    /// point.
     order: Vec<u32>,
-    /// Maps a point of the ring to its index in `order`. Point `n` of partition `p` is at `p * VIRTUAL_NODES + n`.
+    /// Maps a point of the ring to its index in `order`. Point `n` of partition `p` is at
+    /// `p * VIRTUAL_NODES + n`.
     position: Vec<u32>,
 }
 
@@ -47,7 +50,8 @@ pub(crate) struct Member {
     pub(crate) place: Place,
 }
 
-/// One of a partition's points on the hash ring (a virtual node). Other partitions do not affect its position.
+/// One of a partition's points on the hash ring (a virtual node). Other partitions do not affect
+/// its position.
 #[derive(Clone, Copy, Debug)]
 struct Point {
     member: u32,
@@ -63,37 +67,53 @@ impl Hash for Point {
 }
 
 impl Ring {
-    /// Creates a ring from partition names, without zones or ingesters. Order and duplicate names do not matter.
+    /// Creates a ring from partition names, without zones or ingesters. Order and duplicate names
+    /// do not matter.
     pub fn new<'a>(partitions: impl IntoIterator<Item = &'a str>) -> Self {
         Self::placed(partitions.into_iter().map(|name| (name, Place::default())))
     }
 
-    /// Creates a ring from partition names, each with its zone and ingester. Only shuffle sharding uses the zone and
-    /// ingester. Order does not matter. If a name is repeated, only one of its entries is used.
+    /// Creates a ring from partition names, each with its zone and ingester. Only shuffle sharding
+    /// uses the zone and ingester. Order does not matter. If a name is repeated, only one of its
+    /// entries is used.
     pub fn placed<'a>(partitions: impl IntoIterator<Item = (&'a str, Place)>) -> Self {
         let mut placed: Vec<(&str, Place)> = partitions.into_iter().collect();
         placed.sort_by_key(|(name, _)| *name);
         placed.dedup_by_key(|(name, _)| *name);
-        let member =
-            |(name, place): (&str, Place)| Member { name: Arc::from(name), seed: xxh3_64(name.as_bytes()), place };
+        let member = |(name, place): (&str, Place)| Member {
+            name: Arc::from(name),
+            seed: xxh3_64(name.as_bytes()),
+            place,
+        };
         let members: Vec<Member> = placed.into_iter().map(member).collect();
         let replicas = 0..VIRTUAL_NODES as u32;
         let mut points = HashRing::new();
         points.batch_add(
             (0u32..)
                 .zip(&members)
-                .flat_map(|(member, m)| replicas.clone().map(move |replica| Point { member, replica, seed: m.seed }))
+                .flat_map(|(member, m)| {
+                    replicas.clone().map(move |replica| Point {
+                        member,
+                        replica,
+                        seed: m.seed,
+                    })
+                })
                 .collect(),
         );
-        // Keep a separate list of the points in ring order, to find the points that follow a key. `hashring` can list
-        // them only by consuming the ring.
+        // Keep a separate list of the points in ring order, to find the points that follow a key.
+        // `hashring` can list them only by consuming the ring.
         let mut position = vec![0; members.len() * VIRTUAL_NODES];
         let mut order = Vec::with_capacity(position.len());
         for (index, point) in (0u32..).zip(points.clone()) {
             position[point.slot()] = index;
             order.push(point.member);
         }
-        Ring { members, points, order, position }
+        Ring {
+            members,
+            points,
+            order,
+            position,
+        }
     }
 
     /// Returns how many partitions are on the ring.
@@ -116,25 +136,37 @@ impl Ring {
         self.members.iter().map(|m| (&*m.name, &m.place))
     }
 
-    /// Selects the `size` partitions that a tenant may write to. Selects all if `size` is 0 or the ring has too few.
+    /// Selects the `size` partitions that a tenant may write to. Selects all if `size` is 0 or the
+    /// ring has too few.
     pub fn of_tenant(&self, tenant: &TenantId, size: usize) -> TenantRing<'_> {
-        let members = (size > 0 && size < self.len()).then(|| shuffle::members(&self.members, tenant, size));
-        TenantRing { ring: self, size: members.as_ref().map_or(self.len(), |_| size), members }
+        let members =
+            (size > 0 && size < self.len()).then(|| shuffle::members(&self.members, tenant, size));
+        TenantRing {
+            ring: self,
+            size: members.as_ref().map_or(self.len(), |_| size),
+            members,
+        }
     }
 
-    /// Returns the first `width` distinct partitions on the ring after the key, or all if there are fewer. Returns at
-    /// least one unless the ring is empty. A larger `width` only adds partitions at the end.
+    /// Returns the first `width` distinct partitions on the ring after the key, or all if there are
+    /// fewer. Returns at least one unless the ring is empty. A larger `width` only adds partitions
+    /// at the end.
     pub fn shard_set(&self, key: u64, width: usize) -> ShardSet {
         self.walk(key, width.clamp(1, self.len().max(1)), |_| true)
     }
 
-    /// Walks along the ring from the key, and collects the first `width` distinct partitions that pass the filter.
+    /// Walks along the ring from the key, and collects the first `width` distinct partitions that
+    /// pass the filter.
     pub(crate) fn walk(&self, key: u64, width: usize, wanted: impl Fn(usize) -> bool) -> ShardSet {
         let mut members: Vec<Member> = Vec::with_capacity(width);
         if let Some(first) = self.points.get(&key) {
             let start = self.position[first.slot()] as usize;
             let (before, after) = self.order.split_at(start);
-            for &member in after.iter().chain(before).filter(|&&member| wanted(member as usize)) {
+            for &member in after
+                .iter()
+                .chain(before)
+                .filter(|&&member| wanted(member as usize))
+            {
                 let member = &self.members[member as usize];
                 if members.iter().all(|m| m.seed != member.seed) {
                     members.push(member.clone());
@@ -161,12 +193,16 @@ pub struct ShardSet {
 }
 
 impl ShardSet {
-    /// Picks an item's partition by the hash of its trace id, series labels or log stream. With rendezvous hashing,
-    /// adding a partition moves only the items that go to it. Returns `None` if the ring is empty.
+    /// Picks an item's partition by the hash of its trace id, series labels or log stream. With
+    /// rendezvous hashing, adding a partition moves only the items that go to it. Returns `None` if
+    /// the ring is empty.
     pub fn pick(&self, item_hash: u64) -> Option<&Arc<str>> {
         match self.members.as_slice() {
             [only] => Some(&only.name),
-            many => many.iter().max_by_key(|m| (weight(m.seed, item_hash), m.seed)).map(|m| &m.name),
+            many => many
+                .iter()
+                .max_by_key(|m| (weight(m.seed, item_hash), m.seed))
+                .map(|m| &m.name),
         }
     }
 
@@ -230,13 +266,16 @@ mod tests {
         assert!(keys(500).all(|k| set(&a, k, 2) == set(&b, k, 2)));
     }
 
-    /// A service must map to the same partitions in every release, because releases run side by side during an upgrade.
+    /// A service must map to the same partitions in every release, because releases run side by
+    /// side during an upgrade.
     #[test]
     fn placement_is_pinned() {
         let ring = ring(&names(8));
         let tenant = TenantId::new("acme").unwrap();
-        let found: Vec<String> =
-            ["checkout", "cart", "봉화", ""].iter().map(|s| set(&ring, key(&tenant, s), 3).join(" ")).collect();
+        let found: Vec<String> = ["checkout", "cart", "봉화", ""]
+            .iter()
+            .map(|s| set(&ring, key(&tenant, s), 3).join(" "))
+            .collect();
         assert_eq!(
             found,
             [
@@ -265,7 +304,10 @@ mod tests {
             }
             for (name, count) in &counts {
                 let share = *count as f64 * n as f64 / total as f64;
-                assert!((0.70..1.30).contains(&share), "{name} of {n} has {share:.2} of a fair share");
+                assert!(
+                    (0.70..1.30).contains(&share),
+                    "{name} of {n} has {share:.2} of a fair share"
+                );
             }
             assert_eq!(counts.len(), n);
         }
@@ -276,10 +318,15 @@ mod tests {
         let shards = ring(&names(9)).shard_set(12345, 4);
         let mut counts: HashMap<Arc<str>, usize> = HashMap::new();
         for item in 0..40_000u64 {
-            *counts.entry(shards.pick(item).unwrap().clone()).or_default() += 1;
+            *counts
+                .entry(shards.pick(item).unwrap().clone())
+                .or_default() += 1;
         }
         assert_eq!(counts.len(), 4);
-        assert!(counts.values().all(|c| (9_000..11_000).contains(c)), "{counts:?}");
+        assert!(
+            counts.values().all(|c| (9_000..11_000).contains(c)),
+            "{counts:?}"
+        );
     }
 
     proptest! {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use bonghwa_alerting::{Alert, Labels};
 
-/// The minimum time between writes that only update an alert's value or annotations, in milliseconds. They are limited
-/// because each write goes to every node.
+/// The minimum time between writes that only update an alert's value or annotations, in
+/// milliseconds. They are limited because each write goes to every node.
 const REFRESH: i64 = 15_000;
 /// The maximum number of alerts whose value or annotations are updated at once.
 const MAX_REFRESHED: usize = 100;
@@ -31,21 +31,31 @@ pub(crate) struct Active {
 impl Active {
     pub fn restore(stored: impl Iterator<Item = Alert>) -> Self {
         let open = stored.filter(|alert| alert.ends_at.is_none());
-        Active { alerts: open.map(|alert| (alert.labels.clone(), (alert, false))).collect(), refreshed: 0 }
+        Active {
+            alerts: open
+                .map(|alert| (alert.labels.clone(), (alert, false)))
+                .collect(),
+            refreshed: 0,
+        }
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &Alert> {
         self.alerts.values().map(|(alert, _)| alert)
     }
 
-    /// Applies the result of an evaluation, and returns the alerts that must be stored. A partial result never resolves
-    /// an alert.
+    /// Applies the result of an evaluation, and returns the alerts that must be stored. A partial
+    /// result never resolves an alert.
     pub fn update(&mut self, found: Found, partial: bool, timing: Timing, now: i64) -> Vec<Alert> {
         let mut changed = Vec::new();
-        for (_, (alert, _)) in self.alerts.iter_mut().filter(|(labels, _)| !partial && !found.contains_key(*labels)) {
+        for (_, (alert, _)) in self
+            .alerts
+            .iter_mut()
+            .filter(|(labels, _)| !partial && !found.contains_key(*labels))
+        {
             let was_missing = alert.keep_firing_since.is_some();
             let missing_for = now - *alert.keep_firing_since.get_or_insert(now);
-            alert.ends_at = (alert.fired_at.is_none() || missing_for >= timing.keep_firing).then_some(now);
+            alert.ends_at =
+                (alert.fired_at.is_none() || missing_for >= timing.keep_firing).then_some(now);
             if alert.ends_at.is_some() || !was_missing {
                 changed.push(stamped(alert, now));
             }
@@ -53,8 +63,10 @@ impl Active {
         self.alerts.retain(|_, (alert, _)| alert.ends_at.is_none());
         for (labels, (value, annotations)) in found {
             let is_new = !self.alerts.contains_key(&labels);
-            let (alert, differs) =
-                self.alerts.entry(labels).or_insert_with_key(|l| (Alert::new(l.clone(), now), false));
+            let (alert, differs) = self
+                .alerts
+                .entry(labels)
+                .or_insert_with_key(|l| (Alert::new(l.clone(), now), false));
             *differs |= alert.value != value || alert.annotations != annotations;
             (alert.value, alert.annotations) = (value, annotations);
             let fires = alert.fired_at.is_none() && now - alert.active_at >= timing.hold;
@@ -72,7 +84,11 @@ impl Active {
         if now - self.refreshed < REFRESH {
             return;
         }
-        let mut stale: Vec<_> = self.alerts.values_mut().filter(|(_, differs)| *differs).collect();
+        let mut stale: Vec<_> = self
+            .alerts
+            .values_mut()
+            .filter(|(_, differs)| *differs)
+            .collect();
         stale.sort_by_key(|(alert, _)| alert.updated_at);
         for (alert, differs) in stale.into_iter().take(MAX_REFRESHED) {
             (*differs, self.refreshed) = (false, now);
@@ -90,20 +106,34 @@ fn stamped(alert: &mut Alert, now: i64) -> Alert {
 mod tests {
     use super::*;
 
-    /// `x` is a result, `.` is an empty result, and `?` is a partial one. Each evaluation starts from the stored state.
+    /// `x` is a result, `.` is an empty result, and `?` is a partial one. Each evaluation starts
+    /// from the stored state.
     #[test]
     fn stored_state_is_enough_to_go_on() {
-        for (hold, keep_firing, results, states) in
-            [(2, 0, "xx.xxx.x", "pp.ppF.p"), (0, 2, "x..x...", "FFFFFF."), (1, 5, "x.", "p."), (1, 0, "x?x?.", "ppFF.")]
-        {
+        for (hold, keep_firing, results, states) in [
+            (2, 0, "xx.xxx.x", "pp.ppF.p"),
+            (0, 2, "x..x...", "FFFFFF."),
+            (1, 5, "x.", "p."),
+            (1, 0, "x?x?.", "ppFF."),
+        ] {
             let mut stored = None;
             let evaluate = |(now, result)| {
                 let mut active = Active::restore(stored.clone().into_iter());
                 let found = (result == 'x').then(Default::default).into_iter().collect();
-                stored = active.update(found, result == '?', Timing { hold, keep_firing }, now).pop().or(stored.take());
-                active.iter().next().map_or('.', |alert| if alert.is_firing(now) { 'F' } else { 'p' })
+                stored = active
+                    .update(found, result == '?', Timing { hold, keep_firing }, now)
+                    .pop()
+                    .or(stored.take());
+                active
+                    .iter()
+                    .next()
+                    .map_or('.', |alert| if alert.is_firing(now) { 'F' } else { 'p' })
             };
-            assert_eq!((0..).zip(results.chars()).map(evaluate).collect::<String>(), states, "{results}");
+            assert_eq!(
+                (0..).zip(results.chars()).map(evaluate).collect::<String>(),
+                states,
+                "{results}"
+            );
         }
     }
 }

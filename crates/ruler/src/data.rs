@@ -27,7 +27,11 @@ pub(crate) trait Source: Send + Sync {
     async fn logql(&self, query: &Arc<Metric>, params: Params) -> Result<(Value, bool), String>;
 
     /// Like `promql`, for a metrics query of TraceQL.
-    async fn traceql(&self, query: &Arc<bonghwa_traceql::Query>, params: Params) -> Result<(Value, bool), String>;
+    async fn traceql(
+        &self,
+        query: &Arc<bonghwa_traceql::Query>,
+        params: Params,
+    ) -> Result<(Value, bool), String>;
 
     async fn sql(&self, query: &str) -> Result<Rows, String>;
 }
@@ -61,19 +65,34 @@ pub(crate) struct Reader {
 
 impl Data {
     pub(crate) fn of(&self, tenants: impl Into<Vec<TenantId>>) -> Reader {
-        Reader { data: self.clone(), tenants: tenants.into() }
+        Reader {
+            data: self.clone(),
+            tenants: tenants.into(),
+        }
     }
 }
 
 impl Reader {
     /// Runs a built-in SQL query with `N` columns, and returns its rows.
     pub async fn select<const N: usize>(&self, query: String) -> Result<Vec<[String; N]>, String> {
-        Ok(self.sql(&query).await?.rows.into_iter().filter_map(|row| row.try_into().ok()).collect())
+        Ok(self
+            .sql(&query)
+            .await?
+            .rows
+            .into_iter()
+            .filter_map(|row| row.try_into().ok())
+            .collect())
     }
 
     fn tenants(&self, signals: &[Signal]) -> Result<TenantSet, String> {
-        let stored = self.data.single.then(|| self.data.tenants.with(signals)).into_iter().flatten();
-        TenantSet::new(stored.chain(self.tenants.clone()).collect()).map_err(|error| error.to_string())
+        let stored = self
+            .data
+            .single
+            .then(|| self.data.tenants.with(signals))
+            .into_iter()
+            .flatten();
+        TenantSet::new(stored.chain(self.tenants.clone()).collect())
+            .map_err(|error| error.to_string())
     }
 }
 
@@ -81,33 +100,72 @@ impl Reader {
 impl Source for Reader {
     async fn promql(&self, query: &Arc<Query>, params: Params) -> Result<(Value, bool), String> {
         let tenants = self.tenants(&[Signal::Metrics])?;
-        let answer = self.data.engine.promql(&tenants, query.clone(), params, Duration::MAX, Caching::Off).await;
+        let answer = self
+            .data
+            .engine
+            .promql(&tenants, query.clone(), params, Duration::MAX, Caching::Off)
+            .await;
         let (answer, missing) = answer.map_err(|error| error.to_string())?.into_parts();
         Ok((answer.value, !missing.is_empty()))
     }
 
     async fn logql(&self, query: &Arc<Metric>, params: Params) -> Result<(Value, bool), String> {
-        let answer = self.data.engine.logql(&self.tenants(&[Signal::Logs])?, query.clone(), params, Caching::Off).await;
+        let answer = self
+            .data
+            .engine
+            .logql(
+                &self.tenants(&[Signal::Logs])?,
+                query.clone(),
+                params,
+                Caching::Off,
+            )
+            .await;
         let (answer, missing) = answer.map_err(|error| error.to_string())?.0.into_parts();
         Ok((answer.value, !missing.is_empty()))
     }
 
-    async fn traceql(&self, query: &Arc<bonghwa_traceql::Query>, params: Params) -> Result<(Value, bool), String> {
-        let answer = self.data.engine.traceql(&self.tenants(&[Signal::Traces])?, query.clone(), params).await;
+    async fn traceql(
+        &self,
+        query: &Arc<bonghwa_traceql::Query>,
+        params: Params,
+    ) -> Result<(Value, bool), String> {
+        let answer = self
+            .data
+            .engine
+            .traceql(&self.tenants(&[Signal::Traces])?, query.clone(), params)
+            .await;
         let (answer, missing) = answer.map_err(|error| error.to_string())?.0.into_parts();
         Ok((answer.value, !missing.is_empty()))
     }
 
     async fn sql(&self, query: &str) -> Result<Rows, String> {
-        let mut answer = self.data.engine.sql(&self.tenants(&Signal::ALL)?, query).await.map_err(|e| e.to_string())?;
-        let columns = answer.schema.fields().iter().map(|f| (f.name().clone(), f.data_type().is_numeric())).collect();
+        let mut answer = self
+            .data
+            .engine
+            .sql(&self.tenants(&Signal::ALL)?, query)
+            .await
+            .map_err(|e| e.to_string())?;
+        let columns = answer
+            .schema
+            .fields()
+            .iter()
+            .map(|f| (f.name().clone(), f.data_type().is_numeric()))
+            .collect();
         let (mut rows, mut bytes, options) = (Vec::new(), 0, FormatOptions::default());
         while let Some(batch) = answer.stream.next().await {
             let batch = batch.map_err(|error| QueryError::of_stream(&error).to_string())?;
-            let cells = batch.columns().iter().map(|column| ArrayFormatter::try_new(column as &dyn Array, &options));
-            let cells = cells.collect::<Result<Vec<_>, _>>().map_err(|error| error.to_string())?;
+            let cells = batch
+                .columns()
+                .iter()
+                .map(|column| ArrayFormatter::try_new(column as &dyn Array, &options));
+            let cells = cells
+                .collect::<Result<Vec<_>, _>>()
+                .map_err(|error| error.to_string())?;
             for at in 0..batch.num_rows() {
-                let row: Vec<String> = cells.iter().map(|column| column.value(at).to_string()).collect();
+                let row: Vec<String> = cells
+                    .iter()
+                    .map(|column| column.value(at).to_string())
+                    .collect();
                 bytes += 64 + row.iter().map(|cell| 32 + cell.len()).sum::<usize>();
                 if bytes > MAX_TABLE_BYTES {
                     return Err(format!(
@@ -118,7 +176,11 @@ impl Source for Reader {
                 rows.push(row);
             }
         }
-        Ok(Rows { columns, rows, partial: !answer.missing.is_empty() })
+        Ok(Rows {
+            columns,
+            rows,
+            partial: !answer.missing.is_empty(),
+        })
     }
 }
 
@@ -127,10 +189,14 @@ pub(crate) fn literal(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
 }
 
-/// Returns the SQL condition for the rows of a service in a period of Unix milliseconds. The end is exclusive.
+/// Returns the SQL condition for the rows of a service in a period of Unix milliseconds. The end is
+/// exclusive.
 pub(crate) fn during(service: &str, column: &str, (from, to): (i64, i64)) -> String {
     let [from, to] = [from, to].map(bonghwa_alerting::rfc3339);
-    format!("service_name = {} AND {column} >= '{from}' AND {column} < '{to}'", literal(service))
+    format!(
+        "service_name = {} AND {column} >= '{from}' AND {column} < '{to}'",
+        literal(service)
+    )
 }
 
 /// Returns the SQL for a time in Unix milliseconds.

@@ -1,10 +1,12 @@
 //! The ruler: evaluates rules, and sends notifications for alerts.
 //!
-//! All state is stored in meta's records (`store`), and every node has a copy of them. The following parts communicate
-//! only through these records:
+//! All state is stored in meta's records (`store`), and every node has a copy of them. The
+//! following parts communicate only through these records:
 //!
-//! - The `leader` is one ruler. It publishes the rule files, finds causes, and sends the notifications.
-//! - Each ruler's `scheduler` evaluates the published groups of its shards, and writes their alerts.
+//! - The `leader` is one ruler. It publishes the rule files, finds causes, and sends the
+//!   notifications.
+//! - Each ruler's `scheduler` evaluates the published groups of its shards, and writes their
+//!   alerts.
 //! - Every node serves the `api` and the `pages`.
 
 mod active;

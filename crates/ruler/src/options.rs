@@ -8,7 +8,8 @@ use bonghwa_alerting::{Config, Site};
 
 use crate::{Pack, RuleFile, rule_files};
 
-/// The configuration of a ruler. All rulers of a cluster need the same one, because any of them may lead.
+/// The configuration of a ruler. All rulers of a cluster need the same one, because any of them may
+/// lead.
 #[derive(Clone, Debug)]
 pub struct RulerOptions {
     /// The directory of the rule files.
@@ -21,8 +22,8 @@ pub struct RulerOptions {
     pub alertmanager_urls: Vec<String>,
     /// Whether tenants may set receivers of their own.
     pub tenant_receivers: bool,
-    /// The ruler calls this URL regularly while it can send alarms. An external monitor can then detect when the calls
-    /// stop.
+    /// The ruler calls this URL regularly while it can send alarms. An external monitor can then
+    /// detect when the calls stop.
     pub heartbeat_url: Option<String>,
     /// The URLs to probe. The results are stored as metrics.
     pub probes: Vec<String>,
@@ -30,24 +31,47 @@ pub struct RulerOptions {
     pub interval: Duration,
     /// The language and the link URLs for messages and pages.
     pub site: Arc<Site>,
-    /// How long meta may be unreachable before this ruler must assume that others have taken over its work.
+    /// How long meta may be unreachable before this ruler must assume that others have taken over
+    /// its work.
     pub patience: Duration,
 }
 
 impl RulerOptions {
     /// Returns whether the options give the ruler anything to do.
     pub fn has_work(&self) -> bool {
-        let calls_out = self.heartbeat_url.is_some() || !self.probes.is_empty() || !self.alertmanager_urls.is_empty();
-        self.rules.is_some() || self.pack.is_some() || self.receivers.is_some() || self.tenant_receivers || calls_out
+        let calls_out = self.heartbeat_url.is_some()
+            || !self.probes.is_empty()
+            || !self.alertmanager_urls.is_empty();
+        self.rules.is_some()
+            || self.pack.is_some()
+            || self.receivers.is_some()
+            || self.tenant_receivers
+            || calls_out
     }
 
-    /// Checks the files, and returns a message for each problem. `Err` means that a ruler would not start.
+    /// Checks the files, and returns a message for each problem. `Err` means that a ruler would not
+    /// start.
     pub fn problems(&self) -> Result<Vec<String>, String> {
-        let mut problems =
-            self.receivers.as_ref().map(Receivers::load).transpose()?.map(|config| config.problems).unwrap_or_default();
-        for path in self.rules.as_deref().map(rule_files).transpose()?.unwrap_or_default() {
-            problems
-                .extend(RuleFile::load(&path).problems.iter().map(|problem| format!("{}: {problem}", path.display())));
+        let mut problems = self
+            .receivers
+            .as_ref()
+            .map(Receivers::load)
+            .transpose()?
+            .map(|config| config.problems)
+            .unwrap_or_default();
+        for path in self
+            .rules
+            .as_deref()
+            .map(rule_files)
+            .transpose()?
+            .unwrap_or_default()
+        {
+            problems.extend(
+                RuleFile::load(&path)
+                    .problems
+                    .iter()
+                    .map(|problem| format!("{}: {problem}", path.display())),
+            );
         }
         Ok(problems)
     }
@@ -74,7 +98,11 @@ impl Receivers {
     pub fn load(&self) -> Result<Config, String> {
         match self {
             Receivers::File(path) => Config::load(path),
-            Receivers::Telegram { token_file, chat_id, api_url } => Config::telegram(token_file, chat_id, api_url),
+            Receivers::Telegram {
+                token_file,
+                chat_id,
+                api_url,
+            } => Config::telegram(token_file, chat_id, api_url),
         }
     }
 }

@@ -10,7 +10,11 @@ use tokio::sync::watch;
 use crate::{Data, RulerOptions, Sink, Store, leader, metrics, scheduler};
 
 /// Describes how the rule groups are divided among the rulers.
-pub(crate) const WORK: Work = Work { role: "ruler", name: "rules", report: |count| metrics::SHARDS.set(count.into()) };
+pub(crate) const WORK: Work = Work {
+    role: "ruler",
+    name: "rules",
+    report: |count| metrics::SHARDS.set(count.into()),
+};
 
 /// What the tasks of one ruler share.
 pub(crate) struct Shared {
@@ -29,10 +33,30 @@ pub struct Ruler {
 
 impl Ruler {
     /// Starts a ruler. Its receivers must be readable now, and its rule directory must exist.
-    pub fn start(options: RulerOptions, store: Store, data: Data, sink: Arc<dyn Sink>) -> Result<Self, String> {
-        let config = options.receivers.as_ref().map(|receivers| receivers.load()).transpose()?.map(Arc::new);
-        options.rules.as_deref().map(crate::rule_files).transpose()?;
-        let shared = Arc::new(Shared { options, store, data, sink, stopping: watch::Sender::new(false) });
+    pub fn start(
+        options: RulerOptions,
+        store: Store,
+        data: Data,
+        sink: Arc<dyn Sink>,
+    ) -> Result<Self, String> {
+        let config = options
+            .receivers
+            .as_ref()
+            .map(|receivers| receivers.load())
+            .transpose()?
+            .map(Arc::new);
+        options
+            .rules
+            .as_deref()
+            .map(crate::rule_files)
+            .transpose()?;
+        let shared = Arc::new(Shared {
+            options,
+            store,
+            data,
+            sink,
+            stopping: watch::Sender::new(false),
+        });
         let ruler = shared.clone();
         let task = seam::spawn(async move {
             if !ruler.wait_for_work().await {
@@ -40,12 +64,18 @@ impl Ruler {
             }
             let Store { node, meta, view } = ruler.store.clone();
             let shards = Arc::new(Shards::new(WORK, node, meta, view, ruler.options.patience));
-            let tasks = [seam::spawn(scheduler::run(ruler.clone(), shards.owned())), seam::spawn(shards.clone().run())];
+            let tasks = [
+                seam::spawn(scheduler::run(ruler.clone(), shards.owned())),
+                seam::spawn(shards.clone().run()),
+            ];
             leader::run(ruler, config).await;
             futures::future::join_all(tasks.map(seam::Task::stop)).await;
             shards.give_up().await;
         });
-        Ok(Ruler { shared, task: Mutex::new(Some(task)) })
+        Ok(Ruler {
+            shared,
+            task: Mutex::new(Some(task)),
+        })
     }
 
     /// Finishes the notifications that are being sent, and lets another ruler take over at once.
@@ -53,16 +83,16 @@ impl Ruler {
         self.shared.stopping.send_replace(true);
         let task = self.task.lock().take();
         if let Some(task) = task {
-            // Limit the wait, because meta or a notification provider may hang. Meta frees the leases anyway once this
-            // node is unreachable.
+            // Limit the wait, because meta or a notification provider may hang. Meta frees the
+            // leases anyway once this node is unreachable.
             let _ = seam::timeout(self.shared.options.patience, task.join()).await;
         }
     }
 }
 
 impl Shared {
-    /// Waits until the ruler has work. Returns false if it is stopped first. An idle ruler writes nothing, so it does
-    /// not raise the cluster's feature level.
+    /// Waits until the ruler has work. Returns false if it is stopped first. An idle ruler writes
+    /// nothing, so it does not raise the cluster's feature level.
     async fn wait_for_work(&self) -> bool {
         let (mut versions, mut stopping) = (self.store.view.versions(), self.stopping.subscribe());
         tokio::select! {

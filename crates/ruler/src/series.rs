@@ -11,12 +11,18 @@ const SERIES_PER_REQUEST: usize = 2000;
 /// Stores series.
 #[async_trait]
 pub trait Sink: Send + Sync {
-    /// Takes an uncompressed `io.prometheus.write.v2.Request`. Queries see its samples when this returns.
+    /// Takes an uncompressed `io.prometheus.write.v2.Request`. Queries see its samples when this
+    /// returns.
     async fn write(&self, tenant: &TenantId, request: Bytes) -> Result<(), String>;
 }
 
 /// Writes samples that all have the timestamp `time`, in Unix milliseconds.
-pub(crate) async fn write(sink: &dyn Sink, tenant: &TenantId, samples: &[Sample], time: i64) -> Result<(), String> {
+pub(crate) async fn write(
+    sink: &dyn Sink,
+    tenant: &TenantId,
+    samples: &[Sample],
+    time: i64,
+) -> Result<(), String> {
     for samples in samples.chunks(SERIES_PER_REQUEST) {
         sink.write(tenant, request(samples, time).into()).await?;
     }
@@ -28,7 +34,11 @@ fn request(samples: &[Sample], time: i64) -> Vec<u8> {
     let (mut symbols, mut all_series) = (vec![String::new()], Vec::new());
     for Sample { labels, point } in samples {
         let (mut series, mut sample, first) = (Vec::new(), Vec::new(), symbols.len() as u32);
-        symbols.extend(labels.iter().flat_map(|(name, value)| [name.to_owned(), value.to_owned()]));
+        symbols.extend(
+            labels
+                .iter()
+                .flat_map(|(name, value)| [name.to_owned(), value.to_owned()]),
+        );
         uint32::encode_packed(1, &Vec::from_iter(first..symbols.len() as u32), &mut series);
         match point {
             Point::Float(value) => {
@@ -47,7 +57,15 @@ fn request(samples: &[Sample], time: i64) -> Vec<u8> {
 }
 
 fn histogram(histogram: &Histogram, time: i64) -> Vec<u8> {
-    let Histogram { count, sum, zero_threshold, zero_count, negative, positive, .. } = histogram;
+    let Histogram {
+        count,
+        sum,
+        zero_threshold,
+        zero_count,
+        negative,
+        positive,
+        ..
+    } = histogram;
     let mut out = Vec::new();
     for (field, value) in [(2, count), (3, sum), (5, zero_threshold), (7, zero_count)] {
         double::encode(field, value, &mut out);
@@ -62,9 +80,21 @@ fn histogram(histogram: &Histogram, time: i64) -> Vec<u8> {
             nested::encode(spans, &span, &mut out);
             next = run[0].0 + run.len() as i32;
         }
-        double::encode_packed(counts, &Vec::from_iter(buckets.iter().map(|(_, count)| *count)), &mut out);
+        double::encode_packed(
+            counts,
+            &Vec::from_iter(buckets.iter().map(|(_, count)| *count)),
+            &mut out,
+        );
     }
-    uint32::encode(14, if histogram.hint == ResetHint::Gauge { &3 } else { &0 }, &mut out);
+    uint32::encode(
+        14,
+        if histogram.hint == ResetHint::Gauge {
+            &3
+        } else {
+            &0
+        },
+        &mut out,
+    );
     int64::encode(15, &time, &mut out);
     double::encode_packed(16, &histogram.custom_values, &mut out);
     out

@@ -1,5 +1,5 @@
-//! The ruler's state: tables of JSON values in meta's records. Keys and values are persistent, so their formats must
-//! stay compatible. A value may get new fields that have defaults.
+//! The ruler's state: tables of JSON values in meta's records. Keys and values are persistent, so
+//! their formats must stay compatible. A value may get new fields that have defaults.
 
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
@@ -23,7 +23,8 @@ use crate::scheduler::GroupStatus;
 pub(crate) const GROUPS: Table<PublishedGroup> = Table::new("group/");
 /// The evaluation status of each group, keyed by `TENANT/GROUP`.
 pub(crate) const STATUS: Table<GroupStatus> = Table::new("status/");
-/// The current alerts, keyed by `TENANT/GROUP/RULE/ID`. An alert stays here until all receivers know that it ended.
+/// The current alerts, keyed by `TENANT/GROUP/RULE/ID`. An alert stays here until all receivers
+/// know that it ended.
 pub(crate) const ALERTS: Table<Alert> = Table::new("alert/");
 /// The ended alerts, with the same keys as current alerts. Their links still work.
 pub(crate) const HISTORY: Table<Alert> = Table::new("history/");
@@ -31,14 +32,16 @@ pub(crate) const HISTORY: Table<Alert> = Table::new("history/");
 pub(crate) const EVIDENCE: Table<Labels> = Table::new("evidence/");
 /// The silences, keyed by `TENANT/ID`.
 pub(crate) const SILENCES: Table<Silence> = Table::new("silence/");
-/// The notification logs, keyed by `TENANT/HASH`. The hash covers the group's key and the integration's name.
+/// The notification logs, keyed by `TENANT/HASH`. The hash covers the group's key and the
+/// integration's name.
 pub(crate) const LOGS: Table<Log> = Table::new("log/");
-/// The rate limiters, keyed by `TENANT/CHAT` or `TENANT/INTEGRATION`. The tenant is empty for the leader's own
-/// receivers.
+/// The rate limiters, keyed by `TENANT/CHAT` or `TENANT/INTEGRATION`. The tenant is empty for the
+/// leader's own receivers.
 pub(crate) const PACES: Table<Pace> = Table::new("pace/");
 /// The tenants' own Alertmanager configurations, keyed by tenant.
 pub(crate) const CONFIGS: Table<TenantConfig> = Table::new("config/");
-/// The alert routing from the leader's configuration file, without secrets. The table has one value, with an empty key.
+/// The alert routing from the leader's configuration file, without secrets. The table has one
+/// value, with an empty key.
 pub(crate) const ROUTING: Table<String> = Table::new("routing/");
 /// The id of the node that last became the leader. The table has one value, with an empty key.
 pub(crate) const LEADER: Table<u64> = Table::new("leader/");
@@ -61,7 +64,10 @@ pub(crate) struct TenantConfig {
 
 impl TenantConfig {
     pub fn compile(&self) -> Result<Config, String> {
-        Config::parse(&self.alertmanager_config, Origin::Request(&self.template_files))
+        Config::parse(
+            &self.alertmanager_config,
+            Origin::Request(&self.template_files),
+        )
     }
 }
 
@@ -88,66 +94,104 @@ impl<T: Serialize + DeserializeOwned + 'static> Table<T> {
         prefix: &str,
     ) -> impl Iterator<Item = (&'a str, &'a Bytes)> + use<'a, T> {
         let table = self.0;
-        catalog.records().under(format!("{table}{prefix}")).map(move |(key, value)| (&key[table.len()..], value))
+        catalog
+            .records()
+            .under(format!("{table}{prefix}"))
+            .map(move |(key, value)| (&key[table.len()..], value))
     }
 
     /// Returns the keys that begin with a prefix, and their values.
-    pub fn under<'a>(&self, catalog: &'a Catalog, prefix: &str) -> impl Iterator<Item = (&'a str, T)> + use<'a, T> {
-        self.raw(catalog, prefix).filter_map(|(key, value)| Some((key, serde_json::from_slice(value).ok()?)))
+    pub fn under<'a>(
+        &self,
+        catalog: &'a Catalog,
+        prefix: &str,
+    ) -> impl Iterator<Item = (&'a str, T)> + use<'a, T> {
+        self.raw(catalog, prefix)
+            .filter_map(|(key, value)| Some((key, serde_json::from_slice(value).ok()?)))
     }
 
     /// Returns the values of one tenant.
     pub fn of(&self, catalog: &Catalog, tenant: &TenantId) -> Vec<T> {
-        self.under(catalog, &format!("{tenant}/")).map(|(_, value)| value).collect()
+        self.under(catalog, &format!("{tenant}/"))
+            .map(|(_, value)| value)
+            .collect()
     }
 
     pub fn put(&self, key: &str, value: &T) -> v1::Record {
         // JSON encoding fails only for maps with non-string keys, and no table has such maps.
-        v1::Record { value: serde_json::to_vec(value).unwrap_or_default().into(), ..self.remove(key) }
+        v1::Record {
+            value: serde_json::to_vec(value).unwrap_or_default().into(),
+            ..self.remove(key)
+        }
     }
 
     pub fn remove(&self, key: &str) -> v1::Record {
-        v1::Record { key: format!("{}{key}", self.0), value: Bytes::new() }
+        v1::Record {
+            key: format!("{}{key}", self.0),
+            value: Bytes::new(),
+        }
     }
 }
 
 /// Returns the tenant at the start of a key.
 pub(crate) fn tenant_of(key: &str) -> TenantId {
-    key.split('/').next().and_then(|name| TenantId::new(name).ok()).unwrap_or_else(TenantId::default_tenant)
+    key.split('/')
+        .next()
+        .and_then(|name| TenantId::new(name).ok())
+        .unwrap_or_else(TenantId::default_tenant)
 }
 
 /// Returns the `TENANT/GROUP` at the start of an alert's key.
 pub(crate) fn group_of(key: &str) -> &str {
-    key.match_indices('/').nth(1).map_or(key, |(at, _)| &key[..at])
+    key.match_indices('/')
+        .nth(1)
+        .map_or(key, |(at, _)| &key[..at])
 }
 
 /// Hashes texts for use as a part of a key.
 pub(crate) fn hashed(texts: &[&str]) -> String {
-    format!("{:016x}", xxhash_rust::xxh3::xxh3_64(texts.join("\0").as_bytes()))
+    format!(
+        "{:016x}",
+        xxhash_rust::xxh3::xxh3_64(texts.join("\0").as_bytes())
+    )
 }
 
-/// Returns the alerts whose keys have this prefix. Investigation results are added to their annotations.
+/// Returns the alerts whose keys have this prefix. Investigation results are added to their
+/// annotations.
 pub(crate) fn alerts<'a>(catalog: &'a Catalog, prefix: &str) -> Vec<(&'a str, Alert)> {
     let mut alerts: Vec<_> = ALERTS.under(catalog, prefix).collect();
     for (_, alert) in &mut alerts {
-        alert.annotations.extend(EVIDENCE.get(catalog, &alert.id).unwrap_or_default());
+        alert
+            .annotations
+            .extend(EVIDENCE.get(catalog, &alert.id).unwrap_or_default());
     }
     alerts
 }
 
-/// Returns the bytes of new alerts that a tenant may still store. The limit leaves room for other tenants, and for
-/// silences.
+/// Returns the bytes of new alerts that a tenant may still store. The limit leaves room for other
+/// tenants, and for silences.
 pub(crate) fn room_for_alerts(catalog: &Catalog, tenant: &TenantId) -> usize {
     const OF_TENANT: usize = 12 << 20;
     const OF_ALL: usize = 20 << 20;
-    let used = |prefix: &str| ALERTS.raw(catalog, prefix).map(|(key, value)| key.len() + value.len()).sum();
-    OF_TENANT.saturating_sub(used(&format!("{tenant}/"))).min(OF_ALL.saturating_sub(used("")))
+    let used = |prefix: &str| {
+        ALERTS
+            .raw(catalog, prefix)
+            .map(|(key, value)| key.len() + value.len())
+            .sum()
+    };
+    OF_TENANT
+        .saturating_sub(used(&format!("{tenant}/")))
+        .min(OF_ALL.saturating_sub(used("")))
 }
 
-/// Returns the write that stores an alert. An alert that ended before it fired is deleted instead, because nobody was
-/// notified of it.
+/// Returns the write that stores an alert. An alert that ended before it fired is deleted instead,
+/// because nobody was notified of it.
 pub(crate) fn put_alert(key: &str, alert: &Alert) -> v1::Record {
-    if alert.fired_at.is_none() && alert.ends_at.is_some() { ALERTS.remove(key) } else { ALERTS.put(key, alert) }
+    if alert.fired_at.is_none() && alert.ends_at.is_some() {
+        ALERTS.remove(key)
+    } else {
+        ALERTS.put(key, alert)
+    }
 }
 
 /// Returns the alert routing that applies to a tenant.
@@ -170,8 +214,8 @@ pub struct Store {
 }
 
 impl Store {
-    /// Writes records in their order, if this node holds the lease. If `lease` is empty, no lease is required. The
-    /// node's catalog has the records when this returns.
+    /// Writes records in their order, if this node holds the lease. If `lease` is empty, no lease
+    /// is required. The node's catalog has the records when this returns.
     pub(crate) async fn write(&self, lease: &str, records: Vec<v1::Record>) -> Result<(), String> {
         let mut records = records.into_iter().peekable();
         while records.peek().is_some() {
@@ -190,7 +234,8 @@ impl Store {
         Ok(())
     }
 
-    /// Confirms that this node holds a lease. Returns a catalog that has all writes of earlier holders.
+    /// Confirms that this node holds a lease. Returns a catalog that has all writes of earlier
+    /// holders.
     pub(crate) async fn confirm(&self, lease: &str) -> Result<Arc<Catalog>, String> {
         self.execute(Kind::WriteRecords(v1::WriteRecords {
             records: Vec::new(),
@@ -201,10 +246,17 @@ impl Store {
     }
 
     pub(crate) async fn execute(&self, kind: Kind) -> Result<Arc<Catalog>, String> {
-        let result = self.meta.execute(v1::Command { kind: Some(kind) }).await.map_err(|error| error.to_string())?;
+        let result = self
+            .meta
+            .execute(v1::Command { kind: Some(kind) })
+            .await
+            .map_err(|error| error.to_string())?;
         if let Some(Outcome::Rejection(rejection)) = result.outcome {
             return Err(rejection.message);
         }
-        self.view.wait_for_version(result.version, Duration::from_secs(10)).await.map_err(|error| error.to_string())
+        self.view
+            .wait_for_version(result.version, Duration::from_secs(10))
+            .await
+            .map_err(|error| error.to_string())
     }
 }

@@ -34,12 +34,20 @@ pub fn router(scraper: Arc<Scraper>) -> Router {
             .route(&format!("{prefix}/api/v1/targets/metadata"), get(metadata))
             .route(&format!("{prefix}/api/v1/scrape_pools"), get(pools));
     }
-    router.layer(axum::middleware::from_fn_with_state(scraper.clone(), for_tenant)).with_state(scraper)
+    router
+        .layer(axum::middleware::from_fn_with_state(
+            scraper.clone(),
+            for_tenant,
+        ))
+        .with_state(scraper)
 }
 
 /// Only callers that read the scrape tenant can see the targets.
 async fn for_tenant(State(scraper): State<Arc<Scraper>>, request: Request, next: Next) -> Response {
-    let named = request.headers().get("x-scope-orgid").map(|value| String::from_utf8_lossy(value.as_bytes()));
+    let named = request
+        .headers()
+        .get("x-scope-orgid")
+        .map(|value| String::from_utf8_lossy(value.as_bytes()));
     let tenants = match named.map(|named| TenantSet::parse(&named)) {
         None => TenantSet::from(&TenantId::default_tenant()),
         Some(Ok(tenants)) => tenants,
@@ -48,8 +56,9 @@ async fn for_tenant(State(scraper): State<Arc<Scraper>>, request: Request, next:
     if tenants.iter().any(|tenant| *tenant == scraper.tenant) {
         return next.run(request).await;
     }
-    let warning =
-        format!("nothing is scraped for the tenant {tenants}: name the one of scrape.tenant in X-Scope-OrgID");
+    let warning = format!(
+        "nothing is scraped for the tenant {tenants}: name the one of scrape.tenant in X-Scope-OrgID"
+    );
     nothing(request.uri(), vec![warning])
 }
 
@@ -63,8 +72,8 @@ fn nothing(uri: &Uri, warnings: Vec<String>) -> Response {
     success(&data, warnings)
 }
 
-/// Returns the routes of a node that does not scrape. They name the nodes that do, or return empty results if there are
-/// none.
+/// Returns the routes of a node that does not scrape. They name the nodes that do, or return empty
+/// results if there are none.
 pub fn elsewhere(view: Arc<ClusterView>) -> Router {
     let mut router = Router::new();
     for prefix in ["", "/prometheus"] {
@@ -77,23 +86,33 @@ pub fn elsewhere(view: Arc<ClusterView>) -> Router {
 
 async fn not_here(State(view): State<Arc<ClusterView>>, uri: Uri) -> Response {
     let catalog = view.current();
-    let who: Vec<String> =
-        catalog.active_nodes(WORK.role).map(|node| format!("{} ({})", node.name, node.address)).collect();
+    let who: Vec<String> = catalog
+        .active_nodes(WORK.role)
+        .map(|node| format!("{} ({})", node.name, node.address))
+        .collect();
     if who.is_empty() {
         return nothing(&uri, Vec::new());
     }
-    let message = format!("this node scrapes nothing: ask the HTTP API of {}", who.join(", "));
+    let message = format!(
+        "this node scrapes nothing: ask the HTTP API of {}",
+        who.join(", ")
+    );
     error(StatusCode::NOT_FOUND, "not_found", &message)
 }
 
 async fn targets(State(scraper): State<Arc<Scraper>>, Query(params): Params) -> Response {
-    let state = params.get("state").map_or("", String::as_str).to_lowercase();
+    let state = params
+        .get("state")
+        .map_or("", String::as_str)
+        .to_lowercase();
     let (active, dropped) = match state.as_str() {
         "" | "any" => (true, true),
         "active" => (true, false),
         "dropped" => (false, true),
         other => {
-            let message = format!("invalid parameter \"state\": {other:?} is none of active, dropped and any");
+            let message = format!(
+                "invalid parameter \"state\": {other:?} is none of active, dropped and any"
+            );
             return error(StatusCode::BAD_REQUEST, "bad_data", &message);
         }
     };
@@ -117,14 +136,19 @@ async fn targets(State(scraper): State<Arc<Scraper>>, Query(params): Params) -> 
             }));
         }
     });
-    let data = json!({ "activeTargets": here, "droppedTargets": gone, "droppedTargetCounts": counts });
+    let data =
+        json!({ "activeTargets": here, "droppedTargets": gone, "droppedTargetCounts": counts });
     success(&data, warnings(&scraper, others))
 }
 
 fn target(pool: &Pool, Shown { target, state }: &Shown) -> Value {
     let job = pool.job();
     let status = state.status.lock().clone();
-    let labels: BTreeMap<&str, &str> = target.labels().iter().map(|(n, v)| (n.as_str(), v.as_str())).collect();
+    let labels: BTreeMap<&str, &str> = target
+        .labels()
+        .iter()
+        .map(|(n, v)| (n.as_str(), v.as_str()))
+        .collect();
     json!({
         "discoveredLabels": with_defaults(&job, &target.discovered).to_map(),
         "labels": labels,
@@ -142,20 +166,25 @@ fn target(pool: &Pool, Shown { target, state }: &Shown) -> Value {
 
 async fn metadata(State(scraper): State<Arc<Scraper>>, Query(params): Params) -> Response {
     let given = |name: &str| params.get(name).filter(|value| !value.is_empty());
-    let matchers: Vec<Matcher> = match given("match_target").map(|text| bonghwa_promql::syntax::parse_matchers(text)) {
-        None => Vec::new(),
-        Some(Ok(matchers)) => matchers,
-        Some(Err(wrong)) => {
-            let message = format!("invalid parameter \"match_target\": {wrong}");
-            return error(StatusCode::BAD_REQUEST, "bad_data", &message);
-        }
-    };
+    let matchers: Vec<Matcher> =
+        match given("match_target").map(|text| bonghwa_promql::syntax::parse_matchers(text)) {
+            None => Vec::new(),
+            Some(Ok(matchers)) => matchers,
+            Some(Err(wrong)) => {
+                let message = format!("invalid parameter \"match_target\": {wrong}");
+                return error(StatusCode::BAD_REQUEST, "bad_data", &message);
+            }
+        };
     let limit = match given("limit").map(|text| text.parse::<i64>()) {
         None => usize::MAX,
         Some(Ok(limit)) if limit < 0 => usize::MAX,
         Some(Ok(limit)) => limit as usize,
         Some(Err(_)) => {
-            return error(StatusCode::BAD_REQUEST, "bad_data", "invalid parameter \"limit\": it is no number");
+            return error(
+                StatusCode::BAD_REQUEST,
+                "bad_data",
+                "invalid parameter \"limit\": it is no number",
+            );
         }
     };
     let (mut here, mut others) = (Vec::new(), 0);
@@ -169,14 +198,33 @@ async fn metadata(State(scraper): State<Arc<Scraper>>, Query(params): Params) ->
 }
 
 /// Returns the metadata of one metric, or of all, from the matching targets.
-fn families(targets: &[Shown], matchers: &[Matcher], metric: Option<&String>, limit: usize) -> Vec<Value> {
+fn families(
+    targets: &[Shown],
+    matchers: &[Matcher],
+    metric: Option<&String>,
+    limit: usize,
+) -> Vec<Value> {
     let mut shown = Vec::new();
     for Shown { target, state } in targets {
-        let label = |name: &str| target.labels().iter().find(|(n, _)| n == name).map_or("", |(_, value)| value);
-        if shown.len() >= limit || !matchers.iter().all(|matcher| matcher.matches(label(&matcher.name))) {
+        let label = |name: &str| {
+            target
+                .labels()
+                .iter()
+                .find(|(n, _)| n == name)
+                .map_or("", |(_, value)| value)
+        };
+        if shown.len() >= limit
+            || !matchers
+                .iter()
+                .all(|matcher| matcher.matches(label(&matcher.name)))
+        {
             continue;
         }
-        let labels: BTreeMap<&str, &str> = target.labels().iter().map(|(n, v)| (n.as_str(), v.as_str())).collect();
+        let labels: BTreeMap<&str, &str> = target
+            .labels()
+            .iter()
+            .map(|(n, v)| (n.as_str(), v.as_str()))
+            .collect();
         let last = state.series.lock().last();
         let Some(last) = last else { continue };
         last.metadata(|family| {
@@ -197,7 +245,9 @@ fn families(targets: &[Shown], matchers: &[Matcher], metric: Option<&String>, li
 
 async fn pools(State(scraper): State<Arc<Scraper>>) -> Response {
     let mut names = Vec::new();
-    scraper.jobs.each(|pool| names.push(pool.job().name.clone()));
+    scraper
+        .jobs
+        .each(|pool| names.push(pool.job().name.clone()));
     success(&json!({ "scrapePools": names }), Vec::new())
 }
 
@@ -207,9 +257,16 @@ fn warnings(scraper: &Scraper, others: usize) -> Vec<String> {
         return Vec::new();
     }
     let catalog = scraper.view.current();
-    let names = catalog.active_nodes(WORK.role).filter(|node| node.id != scraper.node);
-    let names: Vec<String> = names.map(|node| format!("{} ({})", node.name, node.address)).collect();
-    vec![format!("{others} more targets are scraped by other nodes: ask {} for theirs", names.join(", "))]
+    let names = catalog
+        .active_nodes(WORK.role)
+        .filter(|node| node.id != scraper.node);
+    let names: Vec<String> = names
+        .map(|node| format!("{} ({})", node.name, node.address))
+        .collect();
+    vec![format!(
+        "{others} more targets are scraped by other nodes: ask {} for theirs",
+        names.join(", ")
+    )]
 }
 
 fn success(data: &Value, warnings: Vec<String>) -> Response {
@@ -217,12 +274,21 @@ fn success(data: &Value, warnings: Vec<String>) -> Response {
     if !warnings.is_empty() {
         body["warnings"] = json!(warnings);
     }
-    ([(header::CONTENT_TYPE, "application/json")], body.to_string()).into_response()
+    (
+        [(header::CONTENT_TYPE, "application/json")],
+        body.to_string(),
+    )
+        .into_response()
 }
 
 fn error(status: StatusCode, kind: &str, message: &str) -> Response {
     let body = json!({ "status": "error", "errorType": kind, "error": message });
-    (status, [(header::CONTENT_TYPE, "application/json")], body.to_string()).into_response()
+    (
+        status,
+        [(header::CONTENT_TYPE, "application/json")],
+        body.to_string(),
+    )
+        .into_response()
 }
 
 /// Returns a time in UTC with milliseconds.

@@ -35,12 +35,15 @@ pub(crate) struct Failure {
 
 impl From<String> for Failure {
     fn from(message: String) -> Self {
-        Failure { message, too_large: false }
+        Failure {
+            message,
+            too_large: false,
+        }
     }
 }
 
-/// Fetches a target's body. `held` reserves memory for it, waiting if necessary. `most` is the size limit for jobs
-/// without their own.
+/// Fetches a target's body. `held` reserves memory for it, waiting if necessary. `most` is the size
+/// limit for jobs without their own.
 pub(crate) async fn fetch(
     client: &Client,
     job: &Job,
@@ -52,21 +55,36 @@ pub(crate) async fn fetch(
     let timeout = target.timeout.as_secs_f64().to_string();
     let headers = [
         ("accept", accepted.as_str()),
-        ("accept-encoding", if job.compression { "gzip" } else { "identity" }),
+        (
+            "accept-encoding",
+            if job.compression { "gzip" } else { "identity" },
+        ),
         ("x-prometheus-scrape-timeout-seconds", timeout.as_str()),
     ];
     let mut answer = client.get(target.url.as_str(), &headers).await?;
     if answer.status() != http::StatusCode::OK {
         return Err(format!("server returned HTTP status {}", answer.status()).into());
     }
-    let text = |name| answer.headers().get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let text = |name| {
+        answer
+            .headers()
+            .get(name)
+            .and_then(|value| value.to_str().ok())
+            .unwrap_or_default()
+    };
     let format = format(text(header::CONTENT_TYPE), job.fallback)?;
     let packed = match text(header::CONTENT_ENCODING).trim() {
         "" | "identity" => false,
         encoding if encoding.eq_ignore_ascii_case("gzip") => true,
-        other => return Err(format!("its Content-Encoding is {other:?}: gzip was asked for").into()),
+        other => {
+            return Err(format!("its Content-Encoding is {other:?}: gzip was asked for").into());
+        }
     };
-    let limit = if job.limits.body > 0 { job.limits.body } else { most };
+    let limit = if job.limits.body > 0 {
+        job.limits.body
+    } else {
+        most
+    };
     let mut bytes = Vec::new();
     while let Some(chunk) = answer.chunk().await.map_err(|error| describe(&error))? {
         if (bytes.len() + chunk.len()) as u64 > limit {
@@ -79,11 +97,18 @@ pub(crate) async fn fetch(
     if let Some(packed) = &gzip {
         bytes = unpack(packed, limit, held).await?;
     }
-    Ok(Body { bytes, gzip, format })
+    Ok(Body {
+        bytes,
+        gzip,
+        format,
+    })
 }
 
 fn too_large(limit: u64) -> Failure {
-    Failure { message: format!("body size limit exceeded: it has more than {limit} bytes"), too_large: true }
+    Failure {
+        message: format!("body size limit exceeded: it has more than {limit} bytes"),
+        too_large: true,
+    }
 }
 
 async fn unpack(packed: &[u8], limit: u64, held: &mut Held) -> Result<Vec<u8>, Failure> {
@@ -92,7 +117,12 @@ async fn unpack(packed: &[u8], limit: u64, held: &mut Held) -> Result<Vec<u8>, F
     loop {
         let before = unpacked.len();
         let large = before.max(packed.len()) > LARGE;
-        let mut read = || reader.by_ref().take(CHUNK as u64).read_to_end(&mut unpacked);
+        let mut read = || {
+            reader
+                .by_ref()
+                .take(CHUNK as u64)
+                .read_to_end(&mut unpacked)
+        };
         let read = if large { seam::in_place(read) } else { read() };
         read.map_err(|error| format!("its body is no gzip: {error}"))?;
         if unpacked.len() == before {
@@ -107,7 +137,9 @@ async fn unpack(packed: &[u8], limit: u64, held: &mut Held) -> Result<Vec<u8>, F
 
 /// Returns the format that a Content-Type names.
 fn format(content_type: &str, fallback: Option<Protocol>) -> Result<Format, String> {
-    let mut parts = content_type.split(';').map(|part| part.trim().to_ascii_lowercase());
+    let mut parts = content_type
+        .split(';')
+        .map(|part| part.trim().to_ascii_lowercase());
     let media = parts.next().unwrap_or_default();
     match media.as_str() {
         "application/openmetrics-text" => return Ok(Format::OpenMetrics),
@@ -115,7 +147,9 @@ fn format(content_type: &str, fallback: Option<Protocol>) -> Result<Format, Stri
         "application/vnd.google.protobuf" => {
             let parts: Vec<String> = parts.collect();
             let is = |name: &str, value: &str| {
-                let given = parts.iter().find_map(|part| part.strip_prefix(name)?.strip_prefix('='));
+                let given = parts
+                    .iter()
+                    .find_map(|part| part.strip_prefix(name)?.strip_prefix('='));
                 given.is_some_and(|given| given.trim_matches('"') == value)
             };
             if is("proto", "io.prometheus.client.metricfamily") && is("encoding", "delimited") {
@@ -140,7 +174,11 @@ fn format(content_type: &str, fallback: Option<Protocol>) -> Result<Format, Stri
 
 /// Returns the failure of a scrape that took too long.
 pub(crate) fn timed_out(target: &Target) -> Failure {
-    format!("context deadline exceeded: no answer within {}", Span(target.timeout)).into()
+    format!(
+        "context deadline exceeded: no answer within {}",
+        Span(target.timeout)
+    )
+    .into()
 }
 
 #[cfg(test)]
@@ -152,10 +190,19 @@ mod tests {
     fn content_types() {
         let proto = "application/vnd.google.protobuf; proto=io.prometheus.client.MetricFamily; encoding=delimited";
         for (given, expected) in [
-            ("text/plain; version=0.0.4; charset=utf-8", Some(Format::Text)),
-            ("application/openmetrics-text; version=1.0.0", Some(Format::OpenMetrics)),
+            (
+                "text/plain; version=0.0.4; charset=utf-8",
+                Some(Format::Text),
+            ),
+            (
+                "application/openmetrics-text; version=1.0.0",
+                Some(Format::OpenMetrics),
+            ),
             (proto, Some(Format::Protobuf)),
-            ("application/vnd.google.protobuf; proto=other; encoding=delimited", None),
+            (
+                "application/vnd.google.protobuf; proto=other; encoding=delimited",
+                None,
+            ),
             ("text/html", None),
             ("", None),
         ] {
@@ -172,11 +219,28 @@ mod tests {
         encoder.write_all(&vec![b'a'; 1 << 20]).unwrap();
         let packed = encoder.finish().unwrap();
         let memory = Memory::new(2 << 20);
-        assert_eq!(unpack(&packed, 1 << 20, &mut memory.hold()).await.unwrap().len(), 1 << 20);
-        assert!(unpack(&packed, 1 << 19, &mut memory.hold()).await.unwrap_err().too_large);
+        assert_eq!(
+            unpack(&packed, 1 << 20, &mut memory.hold())
+                .await
+                .unwrap()
+                .len(),
+            1 << 20
+        );
+        assert!(
+            unpack(&packed, 1 << 19, &mut memory.hold())
+                .await
+                .unwrap_err()
+                .too_large
+        );
         let small = Memory::new(1 << 19);
-        let refused = unpack(&packed, 1 << 20, &mut small.hold()).await.unwrap_err();
+        let refused = unpack(&packed, 1 << 20, &mut small.hold())
+            .await
+            .unwrap_err();
         assert!(refused.message.contains("max_inflight_bytes"));
-        assert!(unpack(&packed[..100], 1 << 20, &mut memory.hold()).await.is_err());
+        assert!(
+            unpack(&packed[..100], 1 << 20, &mut memory.hold())
+                .await
+                .is_err()
+        );
     }
 }

@@ -17,7 +17,10 @@ pub type OwnedLabels = Labels<'static>;
 impl<'a> Labels<'a> {
     /// Returns the value of a label, or an empty string if it is missing.
     pub fn get(&self, name: &str) -> &str {
-        self.pairs.iter().find(|(n, _)| n == name).map_or("", |(_, value)| value)
+        self.pairs
+            .iter()
+            .find(|(n, _)| n == name)
+            .map_or("", |(_, value)| value)
     }
 
     /// Returns whether there is such a label.
@@ -63,7 +66,9 @@ impl<'a> Labels<'a> {
 
     /// Iterates over names and values.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, &str)> {
-        self.pairs.iter().map(|(name, value)| (name.as_ref(), value.as_ref()))
+        self.pairs
+            .iter()
+            .map(|(name, value)| (name.as_ref(), value.as_ref()))
     }
 
     /// Returns the number of labels.

@@ -1,8 +1,9 @@
 //! The scraper: finds targets as Prometheus does, scrapes them, and writes what they expose.
 //!
-//! The path of a sample: [`config`] defines the jobs. `discovery` finds targets, and `target` relabels them. `pool`
-//! starts one task (`runner`) for each target in this node's shards. `fetch` gets the body, and [`parse`] reads it.
-//! `ingest` relabels the series and builds remote write messages. These go to a [`Sink`], which is the distributor.
+//! The path of a sample: [`config`] defines the jobs. `discovery` finds targets, and `target`
+//! relabels them. `pool` starts one task (`runner`) for each target in this node's shards. `fetch`
+//! gets the body, and [`parse`] reads it. `ingest` relabels the series and builds remote write
+//! messages. These go to a [`Sink`], which is the distributor.
 
 mod api;
 pub mod config;

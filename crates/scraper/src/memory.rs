@@ -29,26 +29,43 @@ pub(crate) struct Held {
 
 impl Memory {
     pub fn new(limit: usize) -> Arc<Self> {
-        Arc::new(Memory { limit, free: Arc::new(Semaphore::new(limit / UNIT)) })
+        Arc::new(Memory {
+            limit,
+            free: Arc::new(Semaphore::new(limit / UNIT)),
+        })
     }
 
     /// Creates an empty reservation.
     pub fn hold(self: &Arc<Self>) -> Held {
-        Held { memory: self.clone(), bytes: 0, permit: None, waits: false }
+        Held {
+            memory: self.clone(),
+            bytes: 0,
+            permit: None,
+            waits: false,
+        }
     }
 }
 
 impl Held {
     /// Reserves more memory, waiting until it is free. Fails if the total exceeds the whole budget.
     pub async fn grow(&mut self, bytes: usize) -> Result<(), String> {
-        let units = self.permit.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
+        let units = self
+            .permit
+            .as_ref()
+            .map_or(0, OwnedSemaphorePermit::num_permits);
         let wanted = (self.bytes + bytes).div_ceil(UNIT);
         if wanted > self.memory.limit / UNIT {
             return Err(self.refusal());
         }
         if let Some(more) = u32::try_from(wanted - units).ok().filter(|more| *more > 0) {
             self.waits = true;
-            let taken = self.memory.free.clone().acquire_many_owned(more).await.map_err(|error| error.to_string())?;
+            let taken = self
+                .memory
+                .free
+                .clone()
+                .acquire_many_owned(more)
+                .await
+                .map_err(|error| error.to_string())?;
             self.waits = false;
             match &mut self.permit {
                 Some(permit) => permit.merge(taken),
@@ -63,7 +80,9 @@ impl Held {
     /// Returns the error message for a scrape that got no memory.
     pub fn refusal(&self) -> String {
         let limit = self.memory.limit;
-        format!("scrapes hold too much memory: all bodies at once may have {limit} bytes (scrape.max_inflight_bytes)")
+        format!(
+            "scrapes hold too much memory: all bodies at once may have {limit} bytes (scrape.max_inflight_bytes)"
+        )
     }
 }
 

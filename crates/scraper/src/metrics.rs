@@ -4,7 +4,9 @@ use std::sync::LazyLock;
 
 use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec, opts};
 
-fn registered<T: prometheus::core::Collector + Clone + 'static>(metric: prometheus::Result<T>) -> T {
+fn registered<T: prometheus::core::Collector + Clone + 'static>(
+    metric: prometheus::Result<T>,
+) -> T {
     match metric {
         Ok(metric) => {
             // A second registration of the same name can only come from this file.
@@ -20,24 +22,40 @@ fn counter(name: &str, help: &str) -> IntCounter {
 }
 
 pub(crate) static TARGETS: LazyLock<IntGaugeVec> = LazyLock::new(|| {
-    let opts = opts!("bonghwa_scraper_targets", "Targets of a job that this node scrapes, and those dropped");
+    let opts = opts!(
+        "bonghwa_scraper_targets",
+        "Targets of a job that this node scrapes, and those dropped"
+    );
     registered(IntGaugeVec::new(opts, &["job", "state"]))
 });
 
 pub(crate) static SCRAPES: LazyLock<IntCounterVec> = LazyLock::new(|| {
-    let opts = opts!("bonghwa_scraper_scrapes_total", "Scrapes by job and outcome");
+    let opts = opts!(
+        "bonghwa_scraper_scrapes_total",
+        "Scrapes by job and outcome"
+    );
     registered(IntCounterVec::new(opts, &["job", "outcome"]))
 });
 
-pub(crate) static SAMPLES: LazyLock<IntCounter> =
-    LazyLock::new(|| counter("bonghwa_scraper_samples_total", "Samples that scrapes brought, before relabelling"));
+pub(crate) static SAMPLES: LazyLock<IntCounter> = LazyLock::new(|| {
+    counter(
+        "bonghwa_scraper_samples_total",
+        "Samples that scrapes brought, before relabelling",
+    )
+});
 
 pub(crate) static DUPLICATES: LazyLock<IntCounter> = LazyLock::new(|| {
-    counter("bonghwa_scraper_duplicate_samples_total", "Samples of series that their scrape had before")
+    counter(
+        "bonghwa_scraper_duplicate_samples_total",
+        "Samples of series that their scrape had before",
+    )
 });
 
 pub(crate) static SKIPPED: LazyLock<IntCounter> = LazyLock::new(|| {
-    counter("bonghwa_scraper_skipped_scrapes_total", "Scrapes whose time passed while the one before ran")
+    counter(
+        "bonghwa_scraper_skipped_scrapes_total",
+        "Scrapes whose time passed while the one before ran",
+    )
 });
 
 pub(crate) static WRITES: LazyLock<IntCounterVec> = LazyLock::new(|| {
@@ -50,25 +68,40 @@ pub(crate) static WRITES: LazyLock<IntCounterVec> = LazyLock::new(|| {
 });
 
 pub(crate) static BODIES: LazyLock<IntGauge> = LazyLock::new(|| {
-    let opts = opts!("bonghwa_scraper_inflight_bytes", "Bytes of bodies and messages that are in memory");
+    let opts = opts!(
+        "bonghwa_scraper_inflight_bytes",
+        "Bytes of bodies and messages that are in memory"
+    );
     registered(IntGauge::with_opts(opts))
 });
 
 pub(crate) static DISCOVERY_FAILURES: LazyLock<IntCounterVec> = LazyLock::new(|| {
-    let opts = opts!("bonghwa_scraper_discovery_failures_total", "Failures to find targets, by job and way of finding");
+    let opts = opts!(
+        "bonghwa_scraper_discovery_failures_total",
+        "Failures to find targets, by job and way of finding"
+    );
     registered(IntCounterVec::new(opts, &["job", "kind"]))
 });
 
 pub(crate) static RELOADS: LazyLock<IntCounterVec> = LazyLock::new(|| {
-    let opts = opts!("bonghwa_scraper_reloads_total", "Changes of the scrape configuration, by outcome");
+    let opts = opts!(
+        "bonghwa_scraper_reloads_total",
+        "Changes of the scrape configuration, by outcome"
+    );
     registered(IntCounterVec::new(opts, &["outcome"]))
 });
 
 pub(crate) static BROKEN: LazyLock<IntGauge> = LazyLock::new(|| {
     let help = "1 while the newest scrape configuration cannot be used and the one before it holds";
-    registered(IntGauge::with_opts(opts!("bonghwa_scraper_config_broken", help)))
+    registered(IntGauge::with_opts(opts!(
+        "bonghwa_scraper_config_broken",
+        help
+    )))
 });
 
 pub(crate) static SHARDS: LazyLock<IntGauge> = LazyLock::new(|| {
-    registered(IntGauge::with_opts(opts!("bonghwa_scraper_shards", "Shards of the targets that this node scrapes")))
+    registered(IntGauge::with_opts(opts!(
+        "bonghwa_scraper_shards",
+        "Shards of the targets that this node scrapes"
+    )))
 });

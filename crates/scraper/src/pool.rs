@@ -73,7 +73,11 @@ impl Pool {
     /// Starts a job.
     pub fn start(job: Job, shared: Arc<Shared>, owned: watch::Receiver<Owned>) -> Pool {
         let changed = Arc::new(Notify::new());
-        let current = Current { calling: calling(&job), finders: Vec::new(), retired: false };
+        let current = Current {
+            calling: calling(&job),
+            finders: Vec::new(),
+            retired: false,
+        };
         let inner = Arc::new(Inner {
             shared,
             owned,
@@ -124,8 +128,14 @@ impl Pool {
     /// Returns the targets that this node scrapes.
     pub fn targets(&self) -> Vec<Shown> {
         let targets = self.inner.targets.lock();
-        let here = targets.values().filter(|running| !matches!(*running.orders.borrow(), Order::Leave));
-        here.map(|running| Shown { target: running.target.clone(), state: running.state.clone() }).collect()
+        let here = targets
+            .values()
+            .filter(|running| !matches!(*running.orders.borrow(), Order::Leave));
+        here.map(|running| Shown {
+            target: running.target.clone(),
+            state: running.state.clone(),
+        })
+        .collect()
     }
 
     /// Returns the discovered targets that this node does not scrape.
@@ -135,7 +145,10 @@ impl Pool {
 }
 
 fn calling(job: &Job) -> Arc<JobClient> {
-    Arc::new(JobClient { client: Client::new(job.http.clone()), job: Arc::new(job.clone()) })
+    Arc::new(JobClient {
+        client: Client::new(job.http.clone()),
+        job: Arc::new(job.clone()),
+    })
 }
 
 async fn follow(inner: Arc<Inner>) {
@@ -145,7 +158,8 @@ async fn follow(inner: Arc<Inner>) {
         inner.sync(&mine);
         tokio::select! {
             () = inner.changed.notified() => {
-                // A change of shards ends the wait, so that this node stops scraping another node's targets at once.
+                // A change of shards ends the wait, so that this node stops scraping another node's
+                // targets at once.
                 let _ = seam::timeout(TOGETHER, owned.changed()).await;
             }
             changed = owned.changed() => {
@@ -165,10 +179,15 @@ impl Inner {
         current.finders = job
             .discoveries
             .iter()
-            .map(|discovery| match before.iter().position(|(known, _)| known == discovery) {
-                Some(at) => before.swap_remove(at),
-                None => (discovery.clone(), Finder::start(&job.name, discovery, self.changed.clone())),
-            })
+            .map(
+                |discovery| match before.iter().position(|(known, _)| known == discovery) {
+                    Some(at) => before.swap_remove(at),
+                    None => (
+                        discovery.clone(),
+                        Finder::start(&job.name, discovery, self.changed.clone()),
+                    ),
+                },
+            )
             .collect();
     }
 
@@ -176,22 +195,38 @@ impl Inner {
     fn sync(&self, mine: &Owned) {
         let (calling, groups) = {
             let current = self.job.lock();
-            let groups: Vec<Arc<Group>> =
-                current.finders.iter().flat_map(|(_, finder)| finder.found.groups()).collect();
+            let groups: Vec<Arc<Group>> = current
+                .finders
+                .iter()
+                .flat_map(|(_, finder)| finder.found.groups())
+                .collect();
             (current.calling.clone(), groups)
         };
         let job = &calling.job;
         let (wanted, mut seen) = make(job, &groups);
         let limit = job.limits.targets;
-        let refuse = (limit > 0 && wanted.len() as u64 > limit)
-            .then(|| format!("target_limit exceeded: {} targets, and the limit is {limit}", wanted.len()));
-        let order = |target| Order::Scrape { calling: calling.clone(), target, refuse: refuse.clone() };
+        let refuse = (limit > 0 && wanted.len() as u64 > limit).then(|| {
+            format!(
+                "target_limit exceeded: {} targets, and the limit is {limit}",
+                wanted.len()
+            )
+        });
+        let order = |target| Order::Scrape {
+            calling: calling.clone(),
+            target,
+            refuse: refuse.clone(),
+        };
         let all = wanted.len();
-        let mut wanted: BTreeMap<u64, Arc<Target>> =
-            wanted.into_iter().filter(|(key, _)| mine.has(*key)).map(|(key, target)| (key, Arc::new(target))).collect();
+        let mut wanted: BTreeMap<u64, Arc<Target>> = wanted
+            .into_iter()
+            .filter(|(key, _)| mine.has(*key))
+            .map(|(key, target)| (key, Arc::new(target)))
+            .collect();
         seen.elsewhere = all - wanted.len();
         for (state, count) in [("active", wanted.len()), ("dropped", seen.dropped_count)] {
-            metrics::TARGETS.with_label_values(&[job.name.as_str(), state]).set(count as i64);
+            metrics::TARGETS
+                .with_label_values(&[job.name.as_str(), state])
+                .set(count as i64);
         }
         *self.seen.lock() = seen;
         let mut targets = self.targets.lock();
@@ -227,7 +262,12 @@ impl Inner {
             orders: receiver,
             ended: self.changed.clone(),
         };
-        Running { target, state, orders, task: seam::spawn(runner.run()) }
+        Running {
+            target,
+            state,
+            orders,
+            task: seam::spawn(runner.run()),
+        }
     }
 }
 
@@ -248,7 +288,9 @@ fn make(job: &Job, groups: &[Arc<Group>]) -> (BTreeMap<u64, Target>, Seen) {
             discovered.sort();
             let discovered = Arc::new(discovered);
             match Target::make(job, &discovered) {
-                Ok(Relabelled::Target(target)) => drop(targets.entry(target.key).or_insert(*target)),
+                Ok(Relabelled::Target(target)) => {
+                    drop(targets.entry(target.key).or_insert(*target))
+                }
                 Ok(Relabelled::Dropped) => {
                     seen.dropped_count += 1;
                     if seen.dropped.len() < kept {
@@ -257,7 +299,13 @@ fn make(job: &Job, groups: &[Arc<Group>]) -> (BTreeMap<u64, Target>, Seen) {
                 }
                 Err(error) => {
                     let labels = discovered.to_map();
-                    tracing::warn!(job = job.name, source = group.source, ?labels, error, "labels make no target");
+                    tracing::warn!(
+                        job = job.name,
+                        source = group.source,
+                        ?labels,
+                        error,
+                        "labels make no target"
+                    );
                 }
             }
         }

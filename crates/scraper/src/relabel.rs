@@ -1,5 +1,5 @@
-//! Relabelling, as Prometheus' `relabel_configs` and `metric_relabel_configs` define it: rules run one after another,
-//! each on the output of the previous one.
+//! Relabelling, as Prometheus' `relabel_configs` and `metric_relabel_configs` define it: rules run
+//! one after another, each on the output of the previous one.
 
 use std::borrow::Cow;
 
@@ -88,7 +88,10 @@ impl Rule {
             }
             Action::HashMod => {
                 let hash = Md5::digest(self.value(labels).as_bytes());
-                let half = hash.as_slice().last_chunk::<8>().map_or(0, |half| u64::from_be_bytes(*half));
+                let half = hash
+                    .as_slice()
+                    .last_chunk::<8>()
+                    .map_or(0, |half| u64::from_be_bytes(*half));
                 // The configuration refuses a modulus of 0.
                 let value = half.checked_rem(self.modulus).unwrap_or(0);
                 labels.set(self.target_label.clone(), value.to_string());
@@ -115,12 +118,20 @@ impl Rule {
         let (target, value) = {
             let value = self.value(labels);
             // Most rules set a text without conditions.
-            if self.matches_all && !self.replacement.contains('$') && !self.target_label.contains('$') {
+            if self.matches_all
+                && !self.replacement.contains('$')
+                && !self.target_label.contains('$')
+            {
                 (self.target_label.clone(), self.replacement.clone())
-            } else if self.matches_all && self.replacement == "$1" && !self.target_label.contains('$') {
+            } else if self.matches_all
+                && self.replacement == "$1"
+                && !self.target_label.contains('$')
+            {
                 (self.target_label.clone(), value.into_owned())
             } else {
-                let Some(captures) = self.regex.captures(&value) else { return };
+                let Some(captures) = self.regex.captures(&value) else {
+                    return;
+                };
                 let (mut target, mut replaced) = (String::new(), String::new());
                 captures.expand(&self.target_label, &mut target);
                 captures.expand(&self.replacement, &mut replaced);

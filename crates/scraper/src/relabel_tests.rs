@@ -8,7 +8,8 @@ fn check(rules: &str, given: &[(&str, &str)], expected: Option<&[(&str, &str)]>)
     let mut labels: Labels<'_> = given.iter().copied().collect();
     let kept = apply(&rules_read, &mut labels);
     labels.sort();
-    let mut expected_labels: Option<Labels<'_>> = expected.map(|pairs| pairs.iter().copied().collect());
+    let mut expected_labels: Option<Labels<'_>> =
+        expected.map(|pairs| pairs.iter().copied().collect());
     expected_labels.iter_mut().for_each(Labels::sort);
     assert_eq!(kept.then_some(labels), expected_labels, "{rules}");
 }
@@ -17,7 +18,8 @@ fn check(rules: &str, given: &[(&str, &str)], expected: Option<&[(&str, &str)]>)
 fn every_action() {
     let abc = &[("a", "foo"), ("b", "bar"), ("c", "baz")][..];
     // (rules, the labels, what is left)
-    let with = |more: &[(&'static str, &'static str)]| -> Vec<(&str, &str)> { [abc, more].concat() };
+    let with =
+        |more: &[(&'static str, &'static str)]| -> Vec<(&str, &str)> { [abc, more].concat() };
     check(
         "[{source_labels: [a], regex: 'f(.*)', target_label: d, replacement: 'ch${1}-ch${1}'}]",
         abc,
@@ -28,11 +30,31 @@ fn every_action() {
         abc,
         Some(&[("a", "boobam"), ("b", "bar"), ("c", "baz")]),
     );
-    check("[{source_labels: [a], regex: '.*o.*', action: drop}, {source_labels: [a], target_label: d}]", abc, None);
-    check("[{source_labels: [b], regex: '.*b.*', action: drop}]", &[("a", "foo")], Some(&[("a", "foo")]));
-    check("[{source_labels: [a], regex: 'no-match', action: keep}]", abc, None);
-    check("[{source_labels: [a], regex: 'fo', action: keep}]", abc, None);
-    check("[{source_labels: [a], regex: 'f.*', action: keep}]", abc, Some(abc));
+    check(
+        "[{source_labels: [a], regex: '.*o.*', action: drop}, {source_labels: [a], target_label: d}]",
+        abc,
+        None,
+    );
+    check(
+        "[{source_labels: [b], regex: '.*b.*', action: drop}]",
+        &[("a", "foo")],
+        Some(&[("a", "foo")]),
+    );
+    check(
+        "[{source_labels: [a], regex: 'no-match', action: keep}]",
+        abc,
+        None,
+    );
+    check(
+        "[{source_labels: [a], regex: 'fo', action: keep}]",
+        abc,
+        None,
+    );
+    check(
+        "[{source_labels: [a], regex: 'f.*', action: keep}]",
+        abc,
+        Some(abc),
+    );
     check(
         "[{source_labels: [a], regex: 'f.x', target_label: b, replacement: '$0'}]",
         &[("a", "f\nx")],
@@ -44,10 +66,22 @@ fn every_action() {
         abc,
         Some(&[("a", "foo"), ("c", "baz")]),
     );
-    check("[{source_labels: [x], target_label: b}]", abc, Some(&[("a", "foo"), ("c", "baz")]));
+    check(
+        "[{source_labels: [x], target_label: b}]",
+        abc,
+        Some(&[("a", "foo"), ("c", "baz")]),
+    );
     // A rule that does not match changes nothing.
-    check("[{source_labels: [a], regex: 'x', target_label: b, replacement: y}]", abc, Some(abc));
-    check("[{target_label: d, replacement: static}]", abc, Some(&with(&[("d", "static")])));
+    check(
+        "[{source_labels: [a], regex: 'x', target_label: b, replacement: y}]",
+        abc,
+        Some(abc),
+    );
+    check(
+        "[{target_label: d, replacement: static}]",
+        abc,
+        Some(&with(&[("d", "static")])),
+    );
     check(
         "[{source_labels: [a, b], separator: '', target_label: d, replacement: '$1'}]",
         abc,
@@ -65,7 +99,11 @@ fn every_action() {
         Some(&with(&[("f_d", "f")])),
     );
     // Prometheus' own test has the same number.
-    check("[{source_labels: [c], target_label: d, action: hashmod, modulus: 1000}]", abc, Some(&with(&[("d", "976")])));
+    check(
+        "[{source_labels: [c], target_label: d, action: hashmod, modulus: 1000}]",
+        abc,
+        Some(&with(&[("d", "976")])),
+    );
     check(
         "[{source_labels: [a], target_label: d, action: hashmod, modulus: 1000}]",
         &[("a", "foo\nbar"), ("b", "bar")],
@@ -74,15 +112,38 @@ fn every_action() {
     check(
         "[{regex: '(b.*)', action: labelmap, replacement: 'bar_${1}'}]",
         &[("a", "foo"), ("b1", "bar"), ("b2", "baz")],
-        Some(&[("a", "foo"), ("b1", "bar"), ("b2", "baz"), ("bar_b1", "bar"), ("bar_b2", "baz")]),
+        Some(&[
+            ("a", "foo"),
+            ("b1", "bar"),
+            ("b2", "baz"),
+            ("bar_b1", "bar"),
+            ("bar_b2", "baz"),
+        ]),
     );
     check(
         "[{regex: '__meta_(my.*)', action: labelmap}]",
-        &[("a", "foo"), ("__meta_my_bar", "aaa"), ("__meta_other", "x")],
-        Some(&[("a", "foo"), ("__meta_my_bar", "aaa"), ("__meta_other", "x"), ("my_bar", "aaa")]),
+        &[
+            ("a", "foo"),
+            ("__meta_my_bar", "aaa"),
+            ("__meta_other", "x"),
+        ],
+        Some(&[
+            ("a", "foo"),
+            ("__meta_my_bar", "aaa"),
+            ("__meta_other", "x"),
+            ("my_bar", "aaa"),
+        ]),
     );
-    check("[{regex: '(b.*)', action: labeldrop}]", &[("a", "foo"), ("b1", "bar")], Some(&[("a", "foo")]));
-    check("[{regex: '(b.*)', action: labelkeep}]", &[("a", "foo"), ("b1", "bar")], Some(&[("b1", "bar")]));
+    check(
+        "[{regex: '(b.*)', action: labeldrop}]",
+        &[("a", "foo"), ("b1", "bar")],
+        Some(&[("a", "foo")]),
+    );
+    check(
+        "[{regex: '(b.*)', action: labelkeep}]",
+        &[("a", "foo"), ("b1", "bar")],
+        Some(&[("b1", "bar")]),
+    );
     check(
         "[{source_labels: [foo], target_label: l, action: lowercase}, {source_labels: [foo], target_label: u, action: Uppercase}]",
         &[("foo", "bAr123Foo")],
@@ -93,8 +154,16 @@ fn every_action() {
         &[("p", "1"), ("q", "1")],
         Some(&[("p", "1"), ("q", "1")]),
     );
-    check("[{source_labels: [p], target_label: q, action: keepequal}]", &[("p", "1"), ("q", "2")], None);
-    check("[{source_labels: [p], target_label: q, action: dropequal}]", &[("p", "1"), ("q", "1")], None);
+    check(
+        "[{source_labels: [p], target_label: q, action: keepequal}]",
+        &[("p", "1"), ("q", "2")],
+        None,
+    );
+    check(
+        "[{source_labels: [p], target_label: q, action: dropequal}]",
+        &[("p", "1"), ("q", "1")],
+        None,
+    );
     check(
         "[{source_labels: [p], target_label: q, action: dropequal}]",
         &[("p", "1"), ("q", "2")],
@@ -122,8 +191,14 @@ fn regexes_are_those_of_prometheus() {
         (r"\d+", "٤٢", false),
         (r"\w+", "é", false),
     ] {
-        let rule = format!("[{{source_labels: [x], regex: '{regex}', target_label: y, replacement: good}}]");
+        let rule = format!(
+            "[{{source_labels: [x], regex: '{regex}', target_label: y, replacement: good}}]"
+        );
         let (found, left) = ([("x", value), ("y", "good")], [("x", value)]);
-        check(&rule, &[("x", value)], Some(if matches { &found[..] } else { &left[..] }));
+        check(
+            &rule,
+            &[("x", value)],
+            Some(if matches { &found[..] } else { &left[..] }),
+        );
     }
 }

@@ -46,7 +46,11 @@ pub(crate) struct JobClient {
 #[derive(Clone)]
 pub(crate) enum Order {
     /// Scrape the target with these settings, or only report it as down with a reason.
-    Scrape { calling: Arc<JobClient>, target: Arc<Target>, refuse: Option<String> },
+    Scrape {
+        calling: Arc<JobClient>,
+        target: Arc<Target>,
+        refuse: Option<String>,
+    },
     /// The target is gone. Mark its series stale, unless it returns within the grace period.
     Leave,
 }
@@ -56,9 +60,21 @@ impl Order {
     pub fn same_as(&self, other: &Order) -> bool {
         match (self, other) {
             (
-                Order::Scrape { calling, target, refuse },
-                Order::Scrape { calling: other, target: other_target, refuse: other_refuse },
-            ) => Arc::ptr_eq(calling, other) && target.same_as(other_target) && refuse == other_refuse,
+                Order::Scrape {
+                    calling,
+                    target,
+                    refuse,
+                },
+                Order::Scrape {
+                    calling: other,
+                    target: other_target,
+                    refuse: other_refuse,
+                },
+            ) => {
+                Arc::ptr_eq(calling, other)
+                    && target.same_as(other_target)
+                    && refuse == other_refuse
+            }
             (Order::Leave, Order::Leave) => true,
             _ => false,
         }
@@ -120,7 +136,11 @@ impl Runner {
         loop {
             let order = self.orders.borrow_and_update().clone();
             let (calling, target, refuse) = match order {
-                Order::Scrape { calling, target, refuse } => (calling, target, refuse),
+                Order::Scrape {
+                    calling,
+                    target,
+                    refuse,
+                } => (calling, target, refuse),
                 Order::Leave if self.comes_back().await => {
                     due = self.first_due(now_ms());
                     continue;
@@ -174,8 +194,8 @@ impl Runner {
         due + self.interval_ms()
     }
 
-    /// Waits for the grace period, in which another scraper of the target can write samples. Returns whether the target
-    /// came back.
+    /// Waits for the grace period, in which another scraper of the target can write samples.
+    /// Returns whether the target came back.
     async fn comes_back(&mut self) -> bool {
         let grace = self.target.interval * 2 + self.target.interval / 10;
         match seam::timeout(grace, self.orders.changed()).await {
@@ -190,13 +210,23 @@ impl Runner {
     async fn scrape(&self, calling: &JobClient, refuse: Option<String>, due: i64, next: i64) {
         let started = seam::now();
         let began = now_ms();
-        let time = if (began - due).abs() <= TOLERANCE_MS { due } else { began };
+        let time = if (began - due).abs() <= TOLERANCE_MS {
+            due
+        } else {
+            began
+        };
         let target = &self.target;
         let mut held = self.shared.memory.hold();
         let fetched = match refuse {
             Some(message) => Err(Failure::from(message)),
             None => {
-                let fetch = fetch::fetch(&calling.client, &calling.job, target, &mut held, self.shared.most_bytes);
+                let fetch = fetch::fetch(
+                    &calling.client,
+                    &calling.job,
+                    target,
+                    &mut held,
+                    self.shared.most_bytes,
+                );
                 match seam::timeout(target.timeout, fetch).await {
                     Ok(fetched) => fetched,
                     Err(_) if held.waits => Err(held.refusal().into()),
@@ -204,11 +234,21 @@ impl Runner {
                 }
             }
         };
-        let scrape = Scrape { job: &calling.job, target, time };
+        let scrape = Scrape {
+            job: &calling.job,
+            target,
+            time,
+        };
         let size = fetched.as_ref().map_or(0, |body| body.bytes.len());
         let (messages, status) = self.work(size, || self.take(&scrape, fetched, started));
-        let outcome = if status.health == Health::Up { "up" } else { "down" };
-        metrics::SCRAPES.with_label_values(&[calling.job.name.as_str(), outcome]).inc();
+        let outcome = if status.health == Health::Up {
+            "up"
+        } else {
+            "down"
+        };
+        metrics::SCRAPES
+            .with_label_values(&[calling.job.name.as_str(), outcome])
+            .inc();
         if status.health == Health::Down {
             let (job, instance) = (&calling.job.name, self.instance());
             tracing::debug!(job, instance, error = status.error, "a scrape failed");
@@ -217,7 +257,13 @@ impl Runner {
         let _held = (status.health == Health::Up).then_some(held);
         *self.state.status.lock() = status;
         let left = Duration::from_millis((next - now_ms()).max(0) as u64);
-        self.write(&calling.job, messages, time, patience(left, target.interval)).await;
+        self.write(
+            &calling.job,
+            messages,
+            time,
+            patience(left, target.interval),
+        )
+        .await;
     }
 
     /// Runs work that processes a body of `bytes` bytes and the last good scrape's body.
@@ -240,7 +286,8 @@ impl Runner {
         let mut size = 0.0;
         let taken = fetched.and_then(|body| {
             size = body.bytes.len() as f64;
-            let (counted, taken) = series.take(&body.bytes, body.gzip, body.format, scrape, &mut writer);
+            let (counted, taken) =
+                series.take(&body.bytes, body.gzip, body.format, scrape, &mut writer);
             counts = counted;
             metrics::SAMPLES.inc_by(counts.scraped);
             metrics::DUPLICATES.inc_by(counts.duplicates);
@@ -259,13 +306,31 @@ impl Runner {
         };
         let took = started.elapsed();
         let up = error.is_empty();
-        report(scrape, &Facts { up, seconds: took.as_secs_f64(), counts, body: size }, &mut writer);
+        report(
+            scrape,
+            &Facts {
+                up,
+                seconds: took.as_secs_f64(),
+                counts,
+                body: size,
+            },
+            &mut writer,
+        );
         let messages = writer.finish();
         let health = if up { Health::Up } else { Health::Down };
-        (messages, Status { health, error, time: scrape.time, took })
+        (
+            messages,
+            Status {
+                health,
+                error,
+                time: scrape.time,
+                took,
+            },
+        )
     }
 
-    /// Ends the series of a target that is gone, at the time at which its next scrape would have been.
+    /// Ends the series of a target that is gone, at the time at which its next scrape would have
+    /// been.
     async fn end(&self, job: &Arc<Job>) {
         let last = self.state.status.lock().time;
         if last == 0 {
@@ -274,7 +339,14 @@ impl Runner {
         let time = last + self.interval_ms();
         let mut writer = MessageWriter::default();
         self.work(0, || self.state.series.lock().fail(time, &mut writer));
-        end_reports(&Scrape { job, target: &self.target, time }, &mut writer);
+        end_reports(
+            &Scrape {
+                job,
+                target: &self.target,
+                time,
+            },
+            &mut writer,
+        );
         let messages = writer.finish();
         self.write(job, messages, time, self.target.interval).await;
     }
@@ -283,16 +355,24 @@ impl Runner {
     async fn write(&self, job: &Job, messages: Vec<Bytes>, time: i64, patience: Duration) {
         let deadline = seam::now() + patience;
         for (at, message) in messages.into_iter().enumerate() {
-            // Jobs may have targets of the same labels and URL: the job's name tells their messages apart.
-            let key = Bytes::from(format!("scrape/{}/{:016x}/{time}/{at}", job.name, self.target.key));
+            // Jobs may have targets of the same labels and URL: the job's name tells their messages
+            // apart.
+            let key = Bytes::from(format!(
+                "scrape/{}/{:016x}/{time}/{at}",
+                job.name, self.target.key
+            ));
             let mut pause = RETRY.0;
             loop {
                 let left = deadline.saturating_duration_since(seam::now());
-                let written = self.shared.sink.write(&self.shared.tenant, message.clone(), key.clone());
+                let written =
+                    self.shared
+                        .sink
+                        .write(&self.shared.tenant, message.clone(), key.clone());
                 let error = match seam::timeout(left.max(RETRY.0), written).await {
                     Ok(Ok(rejected)) if rejected.passed_over => {
                         metrics::WRITES.with_label_values(&["passed_over"]).inc();
-                        // The metadata was dropped too. Send it again, in case this replica is elected next.
+                        // The metadata was dropped too. Send it again, in case this replica is
+                        // elected next.
                         self.state.series.lock().forget_metadata();
                         let (instance, message) = (self.instance(), rejected.message);
                         tracing::debug!(instance, message, "a scrape was passed over");
@@ -304,8 +384,14 @@ impl Runner {
                     }
                     Ok(Ok(rejected)) => {
                         metrics::WRITES.with_label_values(&["rejected"]).inc();
-                        let (instance, count, message) = (self.instance(), rejected.count, rejected.message);
-                        tracing::warn!(instance, count, message, "samples of a scrape were rejected");
+                        let (instance, count, message) =
+                            (self.instance(), rejected.count, rejected.message);
+                        tracing::warn!(
+                            instance,
+                            count,
+                            message,
+                            "samples of a scrape were rejected"
+                        );
                         break;
                     }
                     Ok(Err(error)) => error,
@@ -325,16 +411,24 @@ impl Runner {
     fn dropped(&self, error: &str) {
         metrics::WRITES.with_label_values(&["dropped"]).inc();
         self.state.series.lock().forget_metadata();
-        tracing::warn!(instance = self.instance(), error, "a scrape was not stored, and is dropped");
+        tracing::warn!(
+            instance = self.instance(),
+            error,
+            "a scrape was not stored, and is dropped"
+        );
     }
 
     fn instance(&self) -> &str {
-        self.target.labels().iter().find(|(name, _)| name == "instance").map_or("", |(_, value)| value)
+        self.target
+            .labels()
+            .iter()
+            .find(|(name, _)| name == "instance")
+            .map_or("", |(_, value)| value)
     }
 }
 
-/// How long to retry a write: until the next scrape is due. A minimum applies, so that a slow scrape can also be
-/// retried.
+/// How long to retry a write: until the next scrape is due. A minimum applies, so that a slow
+/// scrape can also be retried.
 fn patience(left: Duration, interval: Duration) -> Duration {
     left.max(PATIENCE.min(interval))
 }
@@ -350,10 +444,20 @@ mod tests {
 
     #[test]
     fn a_scrape_that_took_long_is_tried_to_be_written_too() {
-        // Each case has the time until the next scrape (ms), the interval (s), and the expected retry time (ms).
-        for (left, interval, patient) in [(59_000, 60, 59_000), (10, 60, 5_000), (0, 1, 1_000), (900, 1, 1_000)] {
+        // Each case has the time until the next scrape (ms), the interval (s), and the expected
+        // retry time (ms).
+        for (left, interval, patient) in [
+            (59_000, 60, 59_000),
+            (10, 60, 5_000),
+            (0, 1, 1_000),
+            (900, 1, 1_000),
+        ] {
             let patience = patience(Duration::from_millis(left), Duration::from_secs(interval));
-            assert_eq!(patience, Duration::from_millis(patient), "{left} ms of {interval} s");
+            assert_eq!(
+                patience,
+                Duration::from_millis(patient),
+                "{left} ms of {interval} s"
+            );
         }
     }
 }

@@ -19,13 +19,16 @@ use crate::pool::Pool;
 use crate::runner::Shared;
 use crate::sink::Sink;
 
-/// How often the configuration files are read. Comparing content is more reliable than comparing modification times,
-/// for example when a mounted ConfigMap swaps a symlink.
+/// How often the configuration files are read. Comparing content is more reliable than comparing
+/// modification times, for example when a mounted ConfigMap swaps a symlink.
 const LOOK: Duration = Duration::from_secs(2);
 
 /// Describes how the targets are divided among the scrapers.
-pub(crate) const WORK: Work =
-    Work { role: "scraper", name: "scrape", report: |count| metrics::SHARDS.set(count.into()) };
+pub(crate) const WORK: Work = Work {
+    role: "scraper",
+    name: "scrape",
+    report: |count| metrics::SHARDS.set(count.into()),
+};
 
 /// Configuration of the scraper.
 #[derive(Clone, Debug)]
@@ -38,7 +41,8 @@ pub struct ScraperOptions {
     pub max_body_bytes: usize,
     /// Maximum bytes of all bodies and messages that are in memory at once.
     pub max_inflight_bytes: usize,
-    /// The node stops scraping after this time without contact to meta, because another node may have taken over.
+    /// The node stops scraping after this time without contact to meta, because another node may
+    /// have taken over.
     pub patience: Duration,
 }
 
@@ -61,8 +65,9 @@ pub(crate) struct Jobs {
 }
 
 impl Scraper {
-    /// Starts scraping as the node with this id, which must be registered with the role `scraper`. The configuration
-    /// must be valid now. Later invalid versions are reported and ignored. This call blocks while it reads files.
+    /// Starts scraping as the node with this id, which must be registered with the role `scraper`.
+    /// The configuration must be valid now. Later invalid versions are reported and ignored. This
+    /// call blocks while it reads files.
     pub fn start(
         options: ScraperOptions,
         node: u64,
@@ -72,7 +77,13 @@ impl Scraper {
     ) -> Result<Arc<Self>, ConfigError> {
         let config = ScrapeConfig::load(&options.config)?;
         tell_unused(&options, &config);
-        let shards = Arc::new(Shards::new(WORK, node, meta, view.clone(), options.patience));
+        let shards = Arc::new(Shards::new(
+            WORK,
+            node,
+            meta,
+            view.clone(),
+            options.patience,
+        ));
         let shared = Arc::new(Shared {
             sink,
             tenant: options.tenant.clone(),
@@ -80,10 +91,24 @@ impl Scraper {
             most_bytes: options.max_body_bytes as u64,
         });
         let tenant = options.tenant.clone();
-        let jobs = Arc::new(Jobs { pools: Mutex::default(), shared, owned: shards.owned() });
+        let jobs = Arc::new(Jobs {
+            pools: Mutex::default(),
+            shared,
+            owned: shards.owned(),
+        });
         jobs.set(&config);
-        let tasks = vec![seam::spawn(shards.clone().run()), seam::spawn(follow(options, config, jobs.clone()))];
-        Ok(Arc::new(Scraper { node, view, tenant, jobs, shards, tasks: Mutex::new(tasks) }))
+        let tasks = vec![
+            seam::spawn(shards.clone().run()),
+            seam::spawn(follow(options, config, jobs.clone())),
+        ];
+        Ok(Arc::new(Scraper {
+            node,
+            view,
+            tenant,
+            jobs,
+            shards,
+            tasks: Mutex::new(tasks),
+        }))
     }
 
     /// Stops, and lets another node take over at once.
@@ -110,7 +135,10 @@ impl Jobs {
                 }
             }
         }
-        for (_, pool) in pools.iter().filter(|(name, _)| config.jobs.iter().all(|job| job.name != **name)) {
+        for (_, pool) in pools
+            .iter()
+            .filter(|(name, _)| config.jobs.iter().all(|job| job.name != **name))
+        {
             pool.retire();
         }
     }
@@ -122,7 +150,11 @@ impl Jobs {
 
     /// Looks at each job that is in the configuration, in the order of their names.
     pub fn each(&self, look: impl FnMut(&Pool)) {
-        self.pools.lock().values().filter(|pool| !pool.is_retired()).for_each(look);
+        self.pools
+            .lock()
+            .values()
+            .filter(|pool| !pool.is_retired())
+            .for_each(look);
     }
 }
 
@@ -134,7 +166,9 @@ async fn follow(options: ScraperOptions, mut current: ScrapeConfig, jobs: Arc<Jo
         seam::sleep(LOOK).await;
         jobs.sweep();
         let path = options.config.clone();
-        let Some(read) = seam::blocking(move || ScrapeConfig::load(&path)).await else { return };
+        let Some(read) = seam::blocking(move || ScrapeConfig::load(&path)).await else {
+            return;
+        };
         match read {
             Ok(config) => {
                 complaint.clear();

@@ -30,7 +30,11 @@ type Pages = Arc<Mutex<BTreeMap<String, String>>>;
 
 async fn page(State(pages): State<Pages>, uri: Uri) -> Response {
     match pages.lock().get(uri.path()) {
-        Some(page) => ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], page.clone()).into_response(),
+        Some(page) => (
+            [(header::CONTENT_TYPE, "text/plain; version=0.0.4")],
+            page.clone(),
+        )
+            .into_response(),
         None => StatusCode::NOT_FOUND.into_response(),
     }
 }
@@ -51,7 +55,12 @@ struct Memo {
 
 #[async_trait]
 impl Sink for Memo {
-    async fn write(&self, tenant: &TenantId, message: Bytes, key: Bytes) -> Result<Rejected, SinkError> {
+    async fn write(
+        &self,
+        tenant: &TenantId,
+        message: Bytes,
+        key: Bytes,
+    ) -> Result<Rejected, SinkError> {
         assert_eq!(tenant.as_str(), "shop");
         self.given.lock().push((key.clone(), message.len()));
         if let Some(error) = self.refuse.lock().pop() {
@@ -64,7 +73,10 @@ impl Sink for Memo {
             self.lines.lock().extend(read(&message));
         }
         self.changed.notify_one();
-        Ok(Rejected { passed_over, ..Default::default() })
+        Ok(Rejected {
+            passed_over,
+            ..Default::default()
+        })
     }
 }
 
@@ -75,8 +87,12 @@ impl Memo {
     }
 
     async fn wait_in(&self, lines: &Mutex<Vec<String>>, parts: &[&str]) -> String {
-        let find =
-            |lines: &Vec<String>| lines.iter().find(|line| parts.iter().all(|part| line.contains(part))).cloned();
+        let find = |lines: &Vec<String>| {
+            lines
+                .iter()
+                .find(|line| parts.iter().all(|part| line.contains(part)))
+                .cloned()
+        };
         let wait = async {
             loop {
                 if let Some(line) = find(&lines.lock()) {
@@ -123,14 +139,20 @@ impl MetaClient for Leases {
             }
             other => panic!("{other:?}"),
         };
-        Ok(v1::CommandResult { outcome, ..Default::default() })
+        Ok(v1::CommandResult {
+            outcome,
+            ..Default::default()
+        })
     }
 
     async fn heartbeat(&self, _: u64, _: u64) -> Result<v1::HeartbeatResponse, RpcError> {
         Err(RpcError::internal("not here"))
     }
 
-    async fn watch(&self, _: u64) -> Result<BoxStream<'static, Result<v1::Event, RpcError>>, RpcError> {
+    async fn watch(
+        &self,
+        _: u64,
+    ) -> Result<BoxStream<'static, Result<v1::Event, RpcError>>, RpcError> {
         Err(RpcError::internal("not here"))
     }
 }
@@ -162,9 +184,23 @@ async fn world_at(interval: &str, targets: &[&str], refused: BTreeSet<String>) -
     let config = dir.path().join("scrape.yml");
     write_config(&config, interval, JOBS);
     write_targets(dir.path(), &address, targets);
-    let node = v1::Node { id: NODE, name: "n".into(), roles: vec!["scraper".into()], ..Default::default() };
-    let catalog = Catalog::from_snapshot(&v1::Snapshot { nodes: vec![node], ..Default::default() });
-    let (sink, leases) = (Arc::<Memo>::default(), Arc::new(Leases { refused, ..Default::default() }));
+    let node = v1::Node {
+        id: NODE,
+        name: "n".into(),
+        roles: vec!["scraper".into()],
+        ..Default::default()
+    };
+    let catalog = Catalog::from_snapshot(&v1::Snapshot {
+        nodes: vec![node],
+        ..Default::default()
+    });
+    let (sink, leases) = (
+        Arc::<Memo>::default(),
+        Arc::new(Leases {
+            refused,
+            ..Default::default()
+        }),
+    );
     let options = ScraperOptions {
         config,
         tenant: TenantId::new("shop").unwrap(),
@@ -172,37 +208,67 @@ async fn world_at(interval: &str, targets: &[&str], refused: BTreeSet<String>) -
         max_inflight_bytes: 1 << 20,
         patience: Duration::from_secs(5),
     };
-    let scraper = Scraper::start(options, NODE, leases.clone(), ClusterView::fixed(catalog), sink.clone()).unwrap();
-    World { dir, address, pages, sink, leases, scraper }
+    let scraper = Scraper::start(
+        options,
+        NODE,
+        leases.clone(),
+        ClusterView::fixed(catalog),
+        sink.clone(),
+    )
+    .unwrap();
+    World {
+        dir,
+        address,
+        pages,
+        sink,
+        leases,
+        scraper,
+    }
 }
 
 fn write_config(file: &Path, interval: &str, jobs: &str) {
-    std::fs::write(file, format!("global: {{scrape_interval: {interval}}}\nscrape_configs:\n{jobs}")).unwrap();
+    std::fs::write(
+        file,
+        format!("global: {{scrape_interval: {interval}}}\nscrape_configs:\n{jobs}"),
+    )
+    .unwrap();
 }
 
 fn write_targets(dir: &Path, address: &str, paths: &[&str]) {
-    let group =
-        |path: &&str| serde_json::json!({ "targets": [address], "labels": { "__metrics_path__": path, "path": path } });
+    let group = |path: &&str| serde_json::json!({ "targets": [address], "labels": { "__metrics_path__": path, "path": path } });
     let groups: Vec<_> = paths.iter().map(group).collect();
     std::fs::write(dir.join("t.json"), serde_json::json!(groups).to_string()).unwrap();
 }
 
 /// Returns the time at the end of a line.
 fn time(line: &str) -> i64 {
-    line.split(' ').find_map(|part| part.split_once('@')).and_then(|(_, time)| time.parse().ok()).unwrap()
+    line.split(' ')
+        .find_map(|part| part.split_once('@'))
+        .and_then(|(_, time)| time.parse().ok())
+        .unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_target_is_up_down_up_and_gone() {
     let world = world(&["/a"], BTreeSet::new()).await;
     let sink = &world.sink;
-    world.pages.lock().insert("/a".into(), "# TYPE value gauge\nvalue 1\n".into());
+    world
+        .pages
+        .lock()
+        .insert("/a".into(), "# TYPE value gauge\nvalue 1\n".into());
     let up = sink.wait(&["__name__=up,", "path=/a 1@"]).await;
-    assert!(up.contains(&format!("instance={},job=j", world.address)), "{up}");
+    assert!(
+        up.contains(&format!("instance={},job=j", world.address)),
+        "{up}"
+    );
     let first = sink.wait(&["__name__=value,", " 1@", " [2 ]"]).await;
     assert_eq!(
         time(&first),
-        time(&sink.wait(&["__name__=scrape_samples_scraped,", " 1@"]).await),
+        time(
+            &sink
+                .wait(&["__name__=scrape_samples_scraped,", " 1@"])
+                .await
+        ),
         "one scrape, one time"
     );
     world.pages.lock().clear();
@@ -223,7 +289,11 @@ async fn a_target_is_up_down_up_and_gone() {
         .filter(|line| line.contains("__name__=value") && !line.contains("stale"))
         .map(|l| time(l))
         .max();
-    assert_eq!(last.unwrap() + 200, time(&value), "where the next scrape would have been");
+    assert_eq!(
+        last.unwrap() + 200,
+        time(&value),
+        "where the next scrape would have been"
+    );
     world.scraper.stop().await;
 }
 
@@ -232,7 +302,11 @@ async fn a_write_is_repeated_under_its_key_if_that_may_help() {
     let world = world_at("3s", &["/a"], BTreeSet::new()).await;
     let sink = &world.sink;
     world.pages.lock().insert("/a".into(), "value 1\n".into());
-    let refusal = |retry| SinkError { retry, after: None, message: "no".into() };
+    let refusal = |retry| SinkError {
+        retry,
+        after: None,
+        message: "no".into(),
+    };
     sink.refuse.lock().extend([refusal(true), refusal(true)]);
     sink.wait(&["__name__=value,", " 1@"]).await;
     let given = sink.given.lock().clone();
@@ -254,15 +328,25 @@ async fn only_leased_shards_are_scraped_and_a_stop_gives_them_back() {
     let refused: BTreeSet<String> = (0..16).map(|shard| format!("scrape/{shard:02}")).collect();
     let world = world(&paths, refused).await;
     for path in &paths {
-        world.pages.lock().insert((*path).into(), "value 1\n".into());
+        world
+            .pages
+            .lock()
+            .insert((*path).into(), "value 1\n".into());
     }
     let all = async {
         loop {
             let (mut here, mut elsewhere, mut up) = (0, 0, 0);
             world.scraper.jobs.each(|pool| {
                 let targets = pool.targets();
-                assert!(targets.iter().all(|shown| shown.target.key % bonghwa_cluster::shards::SHARDS >= 16));
-                up = targets.iter().filter(|shown| shown.state.status.lock().health.as_str() == "up").count();
+                assert!(
+                    targets
+                        .iter()
+                        .all(|shown| shown.target.key % bonghwa_cluster::shards::SHARDS >= 16)
+                );
+                up = targets
+                    .iter()
+                    .filter(|shown| shown.state.status.lock().health.as_str() == "up")
+                    .count();
                 (here, elsewhere) = (targets.len(), pool.seen().elsewhere);
             });
             if here > 0 && here + elsewhere == 40 && up == here {
@@ -277,7 +361,14 @@ async fn only_leased_shards_are_scraped_and_a_stop_gives_them_back() {
     world.scraper.stop().await;
     assert!(world.leases.held.lock().is_empty());
     // Another node continues these series, so none is marked stale.
-    assert!(!world.sink.lines.lock().iter().any(|line| line.contains("stale")));
+    assert!(
+        !world
+            .sink
+            .lines
+            .lock()
+            .iter()
+            .any(|line| line.contains("stale"))
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -286,30 +377,49 @@ async fn targets_are_told_to_readers_of_their_tenant() {
     use tower::ServiceExt as _;
     let world = world(&["/a"], BTreeSet::new()).await;
     world.sink.wait(&["__name__=up,", " 0@"]).await;
-    for (tenant, expected, told) in
-        [("shop", 200, true), ("bank|shop", 200, true), ("bank", 200, false), ("a/b", 400, false)]
-    {
-        let request = axum::http::Request::get("/api/v1/targets").header("x-scope-orgid", tenant).body(Body::empty());
-        let answer = crate::api::router(world.scraper.clone()).oneshot(request.unwrap()).await.unwrap();
+    for (tenant, expected, told) in [
+        ("shop", 200, true),
+        ("bank|shop", 200, true),
+        ("bank", 200, false),
+        ("a/b", 400, false),
+    ] {
+        let request = axum::http::Request::get("/api/v1/targets")
+            .header("x-scope-orgid", tenant)
+            .body(Body::empty());
+        let answer = crate::api::router(world.scraper.clone())
+            .oneshot(request.unwrap())
+            .await
+            .unwrap();
         assert_eq!(answer.status(), expected, "{tenant}");
         let body = to_bytes(answer.into_body(), 1 << 20).await.unwrap();
         let answer: serde_json::Value = serde_json::from_slice(&body).unwrap();
         if told {
             let target = &answer["data"]["activeTargets"][0];
             assert_eq!(target["health"], "down", "{answer}");
-            assert_eq!(target["lastError"], "server returned HTTP status 404 Not Found");
+            assert_eq!(
+                target["lastError"],
+                "server returned HTTP status 404 Not Found"
+            );
         } else {
             assert!(!answer.to_string().contains(&world.address), "{answer}");
             let targets = answer["data"]["activeTargets"].as_array().map(Vec::len);
             assert_eq!(targets, (expected == 200).then_some(0), "{answer}");
         }
     }
-    let unnamed = axum::http::Request::get("/api/v1/targets").body(Body::empty()).unwrap();
-    let answer = crate::api::router(world.scraper.clone()).oneshot(unnamed).await.unwrap();
+    let unnamed = axum::http::Request::get("/api/v1/targets")
+        .body(Body::empty())
+        .unwrap();
+    let answer = crate::api::router(world.scraper.clone())
+        .oneshot(unnamed)
+        .await
+        .unwrap();
     let body = to_bytes(answer.into_body(), 1 << 20).await.unwrap();
     let answer: serde_json::Value = serde_json::from_slice(&body).unwrap();
     assert!(
-        answer["warnings"][0].as_str().unwrap().contains("for the tenant"),
+        answer["warnings"][0]
+            .as_str()
+            .unwrap()
+            .contains("for the tenant"),
         "the default tenant is another: {answer}"
     );
     world.scraper.stop().await;
@@ -324,7 +434,10 @@ async fn a_target_follows_its_configuration_and_discovery() {
         let wait = async {
             loop {
                 let mut found = false;
-                world.scraper.jobs.each(|pool| found |= pool.targets().iter().any(|shown| done(&shown.target)));
+                world
+                    .scraper
+                    .jobs
+                    .each(|pool| found |= pool.targets().iter().any(|shown| done(&shown.target)));
                 if found {
                     return;
                 }
@@ -334,7 +447,8 @@ async fn a_target_follows_its_configuration_and_discovery() {
         seam::timeout(DEADLINE, wait).await.unwrap();
     };
     shown(&|target| target.interval == Duration::from_secs(86_400)).await;
-    let labels = serde_json::json!({ "__metrics_path__": "/a", "path": "/a", "__meta_owner": "me" });
+    let labels =
+        serde_json::json!({ "__metrics_path__": "/a", "path": "/a", "__meta_owner": "me" });
     let groups = serde_json::json!([{ "targets": [address], "labels": labels }]);
     std::fs::write(world.dir.path().join("t.json"), groups.to_string()).unwrap();
     shown(&|target| target.discovered.get("__meta_owner") == "me").await;
@@ -351,7 +465,9 @@ async fn a_target_follows_its_configuration_and_discovery() {
             world.sink.forget();
         }
     };
-    seam::timeout(DEADLINE, in_step).await.expect("no two scrapes were 200 ms apart");
+    seam::timeout(DEADLINE, in_step)
+        .await
+        .expect("no two scrapes were 200 ms apart");
     world.scraper.stop().await;
 }
 
@@ -360,19 +476,40 @@ async fn jobs_may_share_a_target() {
     use axum::body::{Body, to_bytes};
     use tower::ServiceExt as _;
     let world = world(&[], BTreeSet::new()).await;
-    world.pages.lock().insert("/a".into(), "# TYPE value gauge\nvalue 1\n".into());
+    world
+        .pages
+        .lock()
+        .insert("/a".into(), "# TYPE value gauge\nvalue 1\n".into());
     let job = |name: &str| {
-        let target = format!("{{targets: ['{}'], labels: {{job: both, __metrics_path__: /a}}}}", world.address);
+        let target = format!(
+            "{{targets: ['{}'], labels: {{job: both, __metrics_path__: /a}}}}",
+            world.address
+        );
         let rule = format!("{{target_label: by, replacement: {name}}}");
-        format!("- {{job_name: {name}, static_configs: [{target}], metric_relabel_configs: [{rule}]}}\n")
+        format!(
+            "- {{job_name: {name}, static_configs: [{target}], metric_relabel_configs: [{rule}]}}\n"
+        )
     };
-    write_config(&world.dir.path().join("scrape.yml"), "200ms", &(job("k") + &job("l")));
+    write_config(
+        &world.dir.path().join("scrape.yml"),
+        "200ms",
+        &(job("k") + &job("l")),
+    );
     for name in ["by=k", "by=l"] {
         world.sink.wait(&["__name__=value,", name, " 1@"]).await;
     }
-    // Both jobs scrape at the same times. A late scrape gets its own timestamp, so one common timestamp is enough.
+    // Both jobs scrape at the same times. A late scrape gets its own timestamp, so one common
+    // timestamp is enough.
     let times = |name: &str| {
-        BTreeSet::from_iter(world.sink.lines.lock().iter().filter(|line| line.contains(name)).map(|line| time(line)))
+        BTreeSet::from_iter(
+            world
+                .sink
+                .lines
+                .lock()
+                .iter()
+                .filter(|line| line.contains(name))
+                .map(|line| time(line)),
+        )
     };
     let together = async {
         while times("by=k").is_disjoint(&times("by=l")) {
@@ -380,11 +517,20 @@ async fn jobs_may_share_a_target() {
         }
     };
     seam::timeout(DEADLINE, together).await.unwrap();
-    let request = axum::http::Request::get("/api/v1/targets/metadata?metric=value").header("x-scope-orgid", "shop");
-    let answer = crate::api::router(world.scraper.clone()).oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
+    let request = axum::http::Request::get("/api/v1/targets/metadata?metric=value")
+        .header("x-scope-orgid", "shop");
+    let answer = crate::api::router(world.scraper.clone())
+        .oneshot(request.body(Body::empty()).unwrap())
+        .await
+        .unwrap();
     let body = to_bytes(answer.into_body(), 1 << 20).await.unwrap();
     let answer: serde_json::Value = serde_json::from_slice(&body).unwrap();
-    let types: Vec<_> = answer["data"].as_array().unwrap().iter().map(|entry| &entry["type"]).collect();
+    let types: Vec<_> = answer["data"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|entry| &entry["type"])
+        .collect();
     assert_eq!(types, ["gauge", "gauge"], "{answer}");
     world.scraper.stop().await;
 }
@@ -394,8 +540,12 @@ async fn metadata_that_was_passed_over_is_given_again() {
     let world = world(&["/a"], BTreeSet::new()).await;
     let sink = &world.sink;
     sink.pass.store(true, Ordering::Relaxed);
-    world.pages.lock().insert("/a".into(), "# TYPE value gauge\nvalue 1\n".into());
-    sink.wait_in(&sink.passed, &["__name__=value,", " [2 ]"]).await;
+    world
+        .pages
+        .lock()
+        .insert("/a".into(), "# TYPE value gauge\nvalue 1\n".into());
+    sink.wait_in(&sink.passed, &["__name__=value,", " [2 ]"])
+        .await;
     sink.pass.store(false, Ordering::Relaxed);
     sink.wait(&["__name__=value,", " 1@", " [2 ]"]).await;
     world.scraper.stop().await;

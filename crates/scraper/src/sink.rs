@@ -1,7 +1,7 @@
 //! Where scrapes are written.
 //!
-//! The sink is a distributor in the same process, so there is one write path, and a retried scrape is stored once. Rate
-//! limits therefore apply to each scraper.
+//! The sink is a distributor in the same process, so there is one write path, and a retried scrape
+//! is stored once. Rate limits therefore apply to each scraper.
 
 use std::time::Duration;
 
@@ -12,9 +12,15 @@ use bytes::Bytes;
 /// Takes messages of remote write.
 #[async_trait]
 pub trait Sink: Send + Sync {
-    /// Writes an uncompressed `io.prometheus.write.v2.Request`. On `Ok`, all samples except the rejected ones are
-    /// durable and readable. Messages with the same key count as duplicates and are stored once.
-    async fn write(&self, tenant: &TenantId, message: Bytes, key: Bytes) -> Result<Rejected, SinkError>;
+    /// Writes an uncompressed `io.prometheus.write.v2.Request`. On `Ok`, all samples except the
+    /// rejected ones are durable and readable. Messages with the same key count as duplicates and
+    /// are stored once.
+    async fn write(
+        &self,
+        tenant: &TenantId,
+        message: Bytes,
+        key: Bytes,
+    ) -> Result<Rejected, SinkError>;
 }
 
 /// The rejected part of a message. It must not be retried.

@@ -61,7 +61,9 @@ impl Target {
             return Err("it has no address: relabelling must leave __address__".into());
         }
         if address.contains('/') {
-            return Err(format!("{address:?} is no address: write HOST:PORT, without a scheme or a path"));
+            return Err(format!(
+                "{address:?} is no address: write HOST:PORT, without a scheme or a path"
+            ));
         }
         let url = url(job, &labels, &address)?;
         let (interval, timeout) = times(&labels)?;
@@ -72,15 +74,28 @@ impl Target {
             .map(|(name, value)| (name.to_owned(), value.to_owned()))
             .collect();
         labels.sort();
-        let hash = labels.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect::<Labels<'_>>().hash();
+        let hash = labels
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.as_str()))
+            .collect::<Labels<'_>>()
+            .hash();
         let key = xxh3_64_with_seed(url.as_str().as_bytes(), hash);
         let discovered = discovered.clone();
-        Ok(Relabelled::Target(Box::new(Target { discovered, labels, url, interval, timeout, key })))
+        Ok(Relabelled::Target(Box::new(Target {
+            discovered,
+            labels,
+            url,
+            interval,
+            timeout,
+            key,
+        })))
     }
 
     /// Returns whether a target with the same key also has the same discovered labels and timing.
     pub fn same_as(&self, other: &Target) -> bool {
-        self.discovered == other.discovered && self.interval == other.interval && self.timeout == other.timeout
+        self.discovered == other.discovered
+            && self.interval == other.interval
+            && self.timeout == other.timeout
     }
 
     /// Returns the offset of the target's scrapes within its interval.
@@ -109,25 +124,40 @@ pub(crate) fn with_defaults(job: &Job, discovered: &OwnedLabels) -> OwnedLabels 
 fn url(job: &Job, labels: &OwnedLabels, address: &str) -> Result<Url, String> {
     let scheme = labels.get(SCHEME);
     if !matches!(scheme, "http" | "https") {
-        return Err(format!("its scheme is {scheme:?}: it must be http or https"));
+        return Err(format!(
+            "its scheme is {scheme:?}: it must be http or https"
+        ));
     }
     let mut url = Url::parse(&format!("{scheme}://{address}/"))
         .map_err(|error| format!("{address:?} is no address: {error}: write HOST:PORT"))?;
-    if !url.username().is_empty() || url.password().is_some() || url.query().is_some() || url.fragment().is_some() {
+    if !url.username().is_empty()
+        || url.password().is_some()
+        || url.query().is_some()
+        || url.fragment().is_some()
+    {
         return Err(format!("{address:?} is no address: write HOST:PORT"));
     }
     url.set_path(labels.get(METRICS_PATH));
-    let mut params: BTreeMap<&str, Vec<&str>> =
-        job.params.iter().map(|(name, values)| (name.as_str(), values.iter().map(String::as_str).collect())).collect();
+    let mut params: BTreeMap<&str, Vec<&str>> = job
+        .params
+        .iter()
+        .map(|(name, values)| (name.as_str(), values.iter().map(String::as_str).collect()))
+        .collect();
     for (name, value) in labels.iter() {
-        let Some(name) = name.strip_prefix(PARAM) else { continue };
+        let Some(name) = name.strip_prefix(PARAM) else {
+            continue;
+        };
         match params.entry(name).or_default() {
             values if values.is_empty() => values.push(value),
             values => values[0] = value,
         }
     }
-    let pairs = params.iter().flat_map(|(name, values)| values.iter().map(move |value| (name, value)));
-    let query = url::form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish();
+    let pairs = params
+        .iter()
+        .flat_map(|(name, values)| values.iter().map(move |value| (name, value)));
+    let query = url::form_urlencoded::Serializer::new(String::new())
+        .extend_pairs(pairs)
+        .finish();
     if !query.is_empty() {
         url.set_query(Some(&query));
     }
@@ -136,13 +166,20 @@ fn url(job: &Job, labels: &OwnedLabels, address: &str) -> Result<Url, String> {
 
 fn times(labels: &OwnedLabels) -> Result<(Duration, Duration), String> {
     let read = |name: &str| {
-        let Span(time) = Span::parse(labels.get(name)).map_err(|message| format!("{name}: {message}"))?;
-        if time.is_zero() { Err(format!("{name} is 0")) } else { Ok(time) }
+        let Span(time) =
+            Span::parse(labels.get(name)).map_err(|message| format!("{name}: {message}"))?;
+        if time.is_zero() {
+            Err(format!("{name} is 0"))
+        } else {
+            Ok(time)
+        }
     };
     let (interval, timeout) = (read(INTERVAL)?, read(TIMEOUT)?);
     if timeout > interval {
         let (timeout, interval) = (Span(timeout), Span(interval));
-        return Err(format!("its timeout, {timeout}, is longer than its interval, {interval}"));
+        return Err(format!(
+            "its timeout, {timeout}, is longer than its interval, {interval}"
+        ));
     }
     Ok((interval, timeout))
 }

@@ -11,15 +11,34 @@ fn make(keys: &str, labels: &[(&'static str, &'static str)]) -> Result<Option<Ta
 }
 
 fn labels(target: &Target) -> Vec<(&str, &str)> {
-    target.labels().iter().map(|(name, value)| (name.as_str(), value.as_str())).collect()
+    target
+        .labels()
+        .iter()
+        .map(|(name, value)| (name.as_str(), value.as_str()))
+        .collect()
 }
 
 #[test]
 fn a_target_of_its_address() {
-    let target = make("", &[("__address__", "a:9100"), ("env", "prod"), ("__meta_x", "y")]).unwrap().unwrap();
-    assert_eq!(labels(&target), [("env", "prod"), ("instance", "a:9100"), ("job", "j")]);
+    let target = make(
+        "",
+        &[
+            ("__address__", "a:9100"),
+            ("env", "prod"),
+            ("__meta_x", "y"),
+        ],
+    )
+    .unwrap()
+    .unwrap();
+    assert_eq!(
+        labels(&target),
+        [("env", "prod"), ("instance", "a:9100"), ("job", "j")]
+    );
     assert_eq!(target.url.as_str(), "http://a:9100/metrics");
-    assert_eq!((target.interval, target.timeout), (Duration::from_secs(60), Duration::from_secs(10)));
+    assert_eq!(
+        (target.interval, target.timeout),
+        (Duration::from_secs(60), Duration::from_secs(10))
+    );
     assert!(target.offset() < target.interval);
 }
 
@@ -35,10 +54,24 @@ relabel_configs:
 - { target_label: __scrape_interval__, replacement: 5s }
 - { target_label: __scrape_timeout__, replacement: 500ms }
 - { regex: __meta_(.*), action: labelmap }";
-    let target = make(keys, &[("__address__", "example.com"), ("__meta_team", "t")]).unwrap().unwrap();
-    assert_eq!(target.url.as_str(), "https://[::1]:9115/probe%3Fx?a=x&a=y&module=example.com");
-    assert_eq!(labels(&target), [("instance", "example.com"), ("job", "j"), ("team", "t")]);
-    assert_eq!((target.interval, target.timeout), (Duration::from_secs(5), Duration::from_millis(500)));
+    let target = make(
+        keys,
+        &[("__address__", "example.com"), ("__meta_team", "t")],
+    )
+    .unwrap()
+    .unwrap();
+    assert_eq!(
+        target.url.as_str(),
+        "https://[::1]:9115/probe%3Fx?a=x&a=y&module=example.com"
+    );
+    assert_eq!(
+        labels(&target),
+        [("instance", "example.com"), ("job", "j"), ("team", "t")]
+    );
+    assert_eq!(
+        (target.interval, target.timeout),
+        (Duration::from_secs(5), Duration::from_millis(500))
+    );
 }
 
 #[test]
@@ -47,13 +80,25 @@ fn what_makes_no_target_is_said() {
     assert!(make(dropped, &[("__address__", "a:1")]).unwrap().is_none());
     for (labels, said) in [
         (&[("env", "prod")][..], "it has no address"),
-        (&[("__address__", "http://a:1/")], "is no address: write HOST:PORT, without"),
+        (
+            &[("__address__", "http://a:1/")],
+            "is no address: write HOST:PORT, without",
+        ),
         (&[("__address__", "a:99999")], "is no address"),
         (&[("__address__", "a b:1")], "is no address"),
         (&[("__address__", "user@a:1")], "is no address"),
-        (&[("__address__", "a:1"), ("__scheme__", "ftp")], "its scheme is \"ftp\""),
-        (&[("__address__", "a:1"), ("__scrape_interval__", "0s")], "__scrape_interval__ is 0"),
-        (&[("__address__", "a:1"), ("__scrape_timeout__", "2m")], "longer than its interval"),
+        (
+            &[("__address__", "a:1"), ("__scheme__", "ftp")],
+            "its scheme is \"ftp\"",
+        ),
+        (
+            &[("__address__", "a:1"), ("__scrape_interval__", "0s")],
+            "__scrape_interval__ is 0",
+        ),
+        (
+            &[("__address__", "a:1"), ("__scrape_timeout__", "2m")],
+            "longer than its interval",
+        ),
     ] {
         let error = make("", labels).unwrap_err();
         assert!(error.contains(said), "{labels:?}: {error}");

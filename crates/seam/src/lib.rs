@@ -1,5 +1,5 @@
-//! The only access to clocks, randomness and task spawning. This lets a simulation on Tokio's paused clock repeat a run
-//! from its seed. A lint forbids the direct calls elsewhere.
+//! The only access to clocks, randomness and task spawning. This lets a simulation on Tokio's
+//! paused clock repeat a run from its seed. A lint forbids the direct calls elsewhere.
 #![allow(clippy::disallowed_methods)]
 
 mod process;
@@ -59,7 +59,9 @@ where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
 {
-    Task { handle: Some(start(future)) }
+    Task {
+        handle: Some(start(future)),
+    }
 }
 
 /// Starts a task on the current Tokio runtime, for a library that wants Tokio's own handle.
@@ -75,8 +77,8 @@ where
     }
 }
 
-/// Runs blocking work on Tokio's blocking threads, or inline in a simulation, which has no threads. Returns `None` if
-/// the work panicked or the runtime is shutting down.
+/// Runs blocking work on Tokio's blocking threads, or inline in a simulation, which has no threads.
+/// Returns `None` if the work panicked or the runtime is shutting down.
 pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
     if is_simulated() {
         return Some(work());
@@ -84,10 +86,14 @@ pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
     tokio::task::spawn_blocking(work).await.ok()
 }
 
-/// Runs long work on the current thread, after Tokio has moved the thread's other tasks to another worker. Call this
-/// only inside a task of a multi-threaded runtime, or in a simulation.
+/// Runs long work on the current thread, after Tokio has moved the thread's other tasks to another
+/// worker. Call this only inside a task of a multi-threaded runtime, or in a simulation.
 pub fn in_place<T>(work: impl FnOnce() -> T) -> T {
-    if is_simulated() { work() } else { tokio::task::block_in_place(work) }
+    if is_simulated() {
+        work()
+    } else {
+        tokio::task::block_in_place(work)
+    }
 }
 
 /// A task that is aborted when its handle is dropped, so that it cannot outlive its owner.
@@ -148,7 +154,10 @@ mod tests {
             drop(sender);
         });
         drop(task);
-        assert_eq!(timeout(Duration::from_secs(1), receiver.recv()).await, Ok(None));
+        assert_eq!(
+            timeout(Duration::from_secs(1), receiver.recv()).await,
+            Ok(None)
+        );
         assert_eq!(spawn(async { 5 }).join().await, Some(5));
     }
 }

@@ -29,7 +29,8 @@ pub struct Process {
 #[derive(Debug, Default)]
 struct Tasks {
     handles: Vec<AbortHandle>,
-    /// When the list `handles` reaches this length, the handles of finished tasks are removed to limit its growth.
+    /// When the list `handles` reaches this length, the handles of finished tasks are removed to
+    /// limit its growth.
     prune_at: usize,
 }
 
@@ -44,14 +45,19 @@ impl Process {
         CURRENT.with_borrow(Clone::clone)
     }
 
-    /// Starts a task of this process on the current Tokio runtime. If the process was killed, the task is aborted.
+    /// Starts a task of this process on the current Tokio runtime. If the process was killed, the
+    /// task is aborted.
     pub fn start<F>(self: &Arc<Self>, future: F) -> JoinHandle<F::Output>
     where
         F: Future + Send + 'static,
         F::Output: Send + 'static,
     {
-        #[allow(clippy::disallowed_methods)] // This crate wraps `tokio::spawn` for all other crates.
-        let handle = tokio::spawn(InProcess { future: Some(future), process: self.clone() });
+        #[allow(clippy::disallowed_methods)]
+        // This crate wraps `tokio::spawn` for all other crates.
+        let handle = tokio::spawn(InProcess {
+            future: Some(future),
+            process: self.clone(),
+        });
         if self.is_dead() {
             handle.abort();
             return handle;
@@ -77,7 +83,8 @@ impl Process {
         self.dead.load(Ordering::Relaxed)
     }
 
-    /// Sets how far the process's wall clock is ahead, in nanoseconds. A negative value puts it behind.
+    /// Sets how far the process's wall clock is ahead, in nanoseconds. A negative value puts it
+    /// behind.
     pub fn set_clock_error(&self, nanos: i64) {
         self.clock_error.store(nanos, Ordering::Relaxed);
     }
@@ -88,7 +95,8 @@ impl Process {
 }
 
 pin_project! {
-    /// Wraps a future so that its simulated process is the current process whenever the future is polled or dropped.
+    /// Wraps a future so that its simulated process is the current process whenever the future is
+    /// polled or dropped.
     #[derive(Debug)]
     pub struct InProcess<F> {
         #[pin]
@@ -120,14 +128,17 @@ impl<F: Future> Future for InProcess<F> {
     }
 }
 
-/// A guard that sets the thread's current process. Dropping it restores the previous process, even during a panic.
+/// A guard that sets the thread's current process. Dropping it restores the previous process, even
+/// during a panic.
 struct Entered {
     before: Option<Arc<Process>>,
 }
 
 impl Entered {
     fn enter(process: Arc<Process>) -> Self {
-        Entered { before: CURRENT.replace(Some(process)) }
+        Entered {
+            before: CURRENT.replace(Some(process)),
+        }
     }
 }
 
@@ -152,7 +163,8 @@ mod tests {
         let process = Process::new();
         let counted = steps.clone();
         let _main = process.start(async move {
-            // Killing the process must also stop this task, although it is detached and was spawned by another task.
+            // Killing the process must also stop this task, although it is detached and was spawned
+            // by another task.
             spawn(async move {
                 loop {
                     counted.fetch_add(1, Ordering::Relaxed);
@@ -177,7 +189,8 @@ mod tests {
         let _simulation = simulate(1, 5_000);
         let process = Process::new();
         process.set_clock_error(-2_000);
-        let read = process.start(async { (unix_nanos(), spawn(async { unix_nanos() }).join().await) });
+        let read =
+            process.start(async { (unix_nanos(), spawn(async { unix_nanos() }).join().await) });
         assert_eq!(read.await.unwrap(), (3_000, Some(3_000)));
         assert_eq!(unix_nanos(), 5_000);
     }

@@ -1,4 +1,5 @@
-//! The per-thread state of a simulation: a wall clock that advances with Tokio's clock, and seeded random numbers.
+//! The per-thread state of a simulation: a wall clock that advances with Tokio's clock, and seeded
+//! random numbers.
 
 use std::cell::RefCell;
 
@@ -20,7 +21,11 @@ struct Simulation {
 /// the wall clock starts at `epoch` (Unix nanoseconds) and follows Tokio's clock.
 /// Call it inside a current-thread runtime.
 pub fn simulate(seed: u64, epoch: i64) -> SimulationGuard {
-    SIMULATION.set(Some(Simulation { epoch, start: Instant::now(), state: seed }));
+    SIMULATION.set(Some(Simulation {
+        epoch,
+        start: Instant::now(),
+        state: seed,
+    }));
     SimulationGuard { _private: () }
 }
 
@@ -41,10 +46,14 @@ pub fn is_simulated() -> bool {
     SIMULATION.with_borrow(Option::is_some)
 }
 
-/// Returns the simulated wall-clock time plus the current process's clock error, or `None` outside a simulation.
+/// Returns the simulated wall-clock time plus the current process's clock error, or `None` outside
+/// a simulation.
 pub(crate) fn wall_clock() -> Option<i64> {
-    let true_time = SIMULATION
-        .with_borrow(|simulation| simulation.as_ref().map(|s| s.epoch.saturating_add(nanos(s.start.elapsed()))))?;
+    let true_time = SIMULATION.with_borrow(|simulation| {
+        simulation
+            .as_ref()
+            .map(|s| s.epoch.saturating_add(nanos(s.start.elapsed())))
+    })?;
     let error = Process::current().map_or(0, |process| process.clock_error());
     Some(true_time.saturating_add(error))
 }
@@ -53,7 +62,8 @@ pub(crate) fn wall_clock() -> Option<i64> {
 pub(crate) fn draw() -> Option<u64> {
     SIMULATION.with_borrow_mut(|simulation| {
         let simulation = simulation.as_mut()?;
-        // The generator is SplitMix64, which advances its state with one addition and works with any seed.
+        // The generator is SplitMix64, which advances its state with one addition and works with
+        // any seed.
         simulation.state = simulation.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = simulation.state;
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -75,7 +85,12 @@ mod tests {
         for _ in 0..2 {
             let guard = simulate(7, 1_000);
             sleep(Duration::from_secs(60)).await;
-            runs.push((unix_nanos(), random(), random(), jitter(Duration::from_secs(1))));
+            runs.push((
+                unix_nanos(),
+                random(),
+                random(),
+                jitter(Duration::from_secs(1)),
+            ));
             drop(guard);
         }
         assert_eq!(runs[0], runs[1]);

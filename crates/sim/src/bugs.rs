@@ -1,5 +1,5 @@
-//! Bugs that are injected to prove that the invariant checks find them. Each bug wraps a role from outside, so the
-//! role's code is unchanged.
+//! Bugs that are injected to prove that the invariant checks find them. Each bug wraps a role from
+//! outside, so the role's code is unchanged.
 
 use std::str::FromStr;
 use std::sync::Arc;
@@ -44,7 +44,10 @@ impl Bug {
 
     /// Returns the bug's name on the command line. It is empty for `Bug::None`.
     pub fn name(self) -> &'static str {
-        Bug::ALL.iter().find(|(_, bug)| *bug == self).map_or("", |(name, _)| name)
+        Bug::ALL
+            .iter()
+            .find(|(_, bug)| *bug == self)
+            .map_or("", |(name, _)| name)
     }
 
     pub(crate) fn in_ingester(self, ingester: Arc<dyn IngesterClient>) -> Arc<dyn IngesterClient> {
@@ -54,11 +57,17 @@ impl Bug {
         }
     }
 
-    pub(crate) fn in_meta_client(self, meta: Arc<dyn MetaClient>, objects: &Arc<SimStore>) -> Arc<dyn MetaClient> {
+    pub(crate) fn in_meta_client(
+        self,
+        meta: Arc<dyn MetaClient>,
+        objects: &Arc<SimStore>,
+    ) -> Arc<dyn MetaClient> {
         match self {
-            Bug::FlushTwice | Bug::CommitWithoutObject => {
-                Arc::new(Forgetful { meta, objects: objects.clone(), bug: self })
-            }
+            Bug::FlushTwice | Bug::CommitWithoutObject => Arc::new(Forgetful {
+                meta,
+                objects: objects.clone(),
+                bug: self,
+            }),
             _ => meta,
         }
     }
@@ -70,7 +79,9 @@ impl FromStr for Bug {
     fn from_str(name: &str) -> Result<Self, String> {
         let known = Bug::ALL.iter().find(|(known, _)| *known == name);
         let names = || Bug::ALL.map(|(known, _)| known).join(", ");
-        known.map(|(_, bug)| *bug).ok_or_else(|| format!("bug is {name:?}, which is none: choose of {}", names()))
+        known
+            .map(|(_, bug)| *bug)
+            .ok_or_else(|| format!("bug is {name:?}, which is none: choose of {}", names()))
     }
 }
 
@@ -79,13 +90,21 @@ struct Hasty(Arc<dyn IngesterClient>);
 
 #[async_trait]
 impl IngesterClient for Hasty {
-    async fn append(&self, partition: &str, tenant: &TenantId, batch: EncodedBatch) -> Result<u64, RpcError> {
+    async fn append(
+        &self,
+        partition: &str,
+        tenant: &TenantId,
+        batch: EncodedBatch,
+    ) -> Result<u64, RpcError> {
         let (ingester, partition, tenant) = (self.0.clone(), partition.to_owned(), tenant.clone());
         seam::spawn(async move { ingester.append(&partition, &tenant, batch).await }).detach();
         Ok(1)
     }
 
-    async fn describe_tail(&self, request: v1::DescribeTailRequest) -> Result<v1::DescribeTailResponse, RpcError> {
+    async fn describe_tail(
+        &self,
+        request: v1::DescribeTailRequest,
+    ) -> Result<v1::DescribeTailResponse, RpcError> {
         self.0.describe_tail(request).await
     }
 
@@ -105,7 +124,8 @@ impl IngesterClient for Hasty {
     }
 }
 
-/// A faulty meta client. After committing a flush, it sometimes commits it again or deletes the uploaded object.
+/// A faulty meta client. After committing a flush, it sometimes commits it again or deletes the
+/// uploaded object.
 struct Forgetful {
     meta: Arc<dyn MetaClient>,
     objects: Arc<SimStore>,
@@ -118,12 +138,21 @@ impl Forgetful {
         for block in &mut commit.blocks {
             let copy = format!("{}-again.parquet", block.path.trim_end_matches(".parquet"));
             let (from, to) = (Path::from(block.path.as_str()), Path::from(copy.as_str()));
-            self.objects.objects().copy(&from, &to).await.map_err(|e| RpcError::internal(e.to_string()))?;
+            self.objects
+                .objects()
+                .copy(&from, &to)
+                .await
+                .map_err(|e| RpcError::internal(e.to_string()))?;
             block.path = copy;
             (block.from, block.to) = (commit.to, commit.to + 1);
         }
         (commit.from, commit.to) = (commit.to, commit.to + 1);
-        self.meta.execute(v1::Command { kind: Some(Kind::CommitFlush(commit)) }).await.map(drop)
+        self.meta
+            .execute(v1::Command {
+                kind: Some(Kind::CommitFlush(commit)),
+            })
+            .await
+            .map(drop)
     }
 }
 
@@ -138,18 +167,29 @@ impl MetaClient for Forgetful {
             if self.bug == Bug::FlushTwice {
                 self.commit_again(commit).await?;
             } else if let Some(block) = commit.blocks.first() {
-                let deleted = self.objects.objects().delete(&Path::from(block.path.as_str())).await;
+                let deleted = self
+                    .objects
+                    .objects()
+                    .delete(&Path::from(block.path.as_str()))
+                    .await;
                 deleted.map_err(|e| RpcError::internal(e.to_string()))?;
             }
         }
         Ok(result)
     }
 
-    async fn heartbeat(&self, node: u64, incarnation: u64) -> Result<v1::HeartbeatResponse, RpcError> {
+    async fn heartbeat(
+        &self,
+        node: u64,
+        incarnation: u64,
+    ) -> Result<v1::HeartbeatResponse, RpcError> {
         self.meta.heartbeat(node, incarnation).await
     }
 
-    async fn watch(&self, from_version: u64) -> Result<BoxStream<'static, Result<v1::Event, RpcError>>, RpcError> {
+    async fn watch(
+        &self,
+        from_version: u64,
+    ) -> Result<BoxStream<'static, Result<v1::Event, RpcError>>, RpcError> {
         self.meta.watch(from_version).await
     }
 }

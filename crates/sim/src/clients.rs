@@ -38,7 +38,11 @@ pub struct Wire {
 impl Wire {
     /// Connects to the node at an address.
     pub fn new(network: &Arc<Network>, from: &str, address: &str) -> Self {
-        Wire { network: network.clone(), from: from.to_owned(), to: host_of(address).to_owned() }
+        Wire {
+            network: network.clone(),
+            from: from.to_owned(),
+            to: host_of(address).to_owned(),
+        }
     }
 
     async fn call<T, F, Fut>(&self, serve: F) -> Result<T, RpcError>
@@ -49,26 +53,41 @@ impl Wire {
     {
         match self.network.call(&self.from, &self.to, serve).await {
             Ok(answer) => answer,
-            Err(CallError::Unreachable) => {
-                Err(RpcError::new(RpcErrorKind::Unreachable, format!("{} cannot be reached", self.to)))
-            }
-            Err(CallError::Broken) => Err(RpcError::unavailable(format!("the connection to {} broke", self.to))),
+            Err(CallError::Unreachable) => Err(RpcError::new(
+                RpcErrorKind::Unreachable,
+                format!("{} cannot be reached", self.to),
+            )),
+            Err(CallError::Broken) => Err(RpcError::unavailable(format!(
+                "the connection to {} broke",
+                self.to
+            ))),
         }
     }
 
-    async fn limited<T>(&self, call: impl Future<Output = Result<T, RpcError>>) -> Result<T, RpcError> {
+    async fn limited<T>(
+        &self,
+        call: impl Future<Output = Result<T, RpcError>>,
+    ) -> Result<T, RpcError> {
         match seam::timeout(CALL, call).await {
             Ok(result) => result,
-            Err(_) => Err(RpcError::timeout(format!("{} did not answer within {CALL:?}", self.to))),
+            Err(_) => Err(RpcError::timeout(format!(
+                "{} did not answer within {CALL:?}",
+                self.to
+            ))),
         }
     }
 
     /// Opens a stream. Each item crosses the network separately, in order.
-    async fn stream<T, F, Fut>(&self, open: F) -> Result<BoxStream<'static, Result<T, RpcError>>, RpcError>
+    async fn stream<T, F, Fut>(
+        &self,
+        open: F,
+    ) -> Result<BoxStream<'static, Result<T, RpcError>>, RpcError>
     where
         T: Send + 'static,
         F: FnOnce(Arc<Servers>) -> Fut + Send + 'static,
-        Fut: Future<Output = Result<BoxStream<'static, Result<T, RpcError>>, RpcError>> + Send + 'static,
+        Fut: Future<Output = Result<BoxStream<'static, Result<T, RpcError>>, RpcError>>
+            + Send
+            + 'static,
     {
         // `None` marks the end of the stream. A crashed process sends no marker.
         let (items, arrived) = mpsc::channel::<Option<Result<T, RpcError>>>(WINDOW);
@@ -88,24 +107,28 @@ impl Wire {
         }))
         .await?;
         let start = (self.clone(), Some(arrived));
-        Ok(Box::pin(futures::stream::unfold(start, |(wire, arrived)| async move {
-            let mut arrived = arrived?;
-            let next = arrived.recv().await;
-            if matches!(next, Some(None)) {
-                return None;
-            }
-            let through = wire.network.travel(&wire.to, &wire.from).await;
-            match next.flatten() {
-                Some(item) if through => Some((item, (wire, Some(arrived)))),
-                _ => {
-                    if !through {
-                        seam::sleep(CALL).await;
-                    }
-                    let error = RpcError::unavailable(format!("the connection to {} broke", wire.to));
-                    Some((Err(error), (wire, None)))
+        Ok(Box::pin(futures::stream::unfold(
+            start,
+            |(wire, arrived)| async move {
+                let mut arrived = arrived?;
+                let next = arrived.recv().await;
+                if matches!(next, Some(None)) {
+                    return None;
                 }
-            }
-        })))
+                let through = wire.network.travel(&wire.to, &wire.from).await;
+                match next.flatten() {
+                    Some(item) if through => Some((item, (wire, Some(arrived)))),
+                    _ => {
+                        if !through {
+                            seam::sleep(CALL).await;
+                        }
+                        let error =
+                            RpcError::unavailable(format!("the connection to {} broke", wire.to));
+                        Some((Err(error), (wire, None)))
+                    }
+                }
+            },
+        )))
     }
 }
 
@@ -113,7 +136,10 @@ impl Wire {
 pub struct RemoteIngester(pub Wire);
 
 fn no_role(role: &str) -> RpcError {
-    RpcError::new(RpcErrorKind::Unreachable, format!("{role} is not served here, or not yet"))
+    RpcError::new(
+        RpcErrorKind::Unreachable,
+        format!("{role} is not served here, or not yet"),
+    )
 }
 
 fn ingester(servers: &Servers) -> Result<Arc<dyn IngesterClient>, RpcError> {
@@ -126,31 +152,60 @@ fn meta(servers: &Servers) -> Result<Arc<dyn MetaClient>, RpcError> {
 
 #[async_trait]
 impl IngesterClient for RemoteIngester {
-    async fn append(&self, partition: &str, tenant: &TenantId, batch: EncodedBatch) -> Result<u64, RpcError> {
+    async fn append(
+        &self,
+        partition: &str,
+        tenant: &TenantId,
+        batch: EncodedBatch,
+    ) -> Result<u64, RpcError> {
         let (partition, tenant) = (partition.to_owned(), tenant.clone());
-        // Drop the decoded copy of the batch, because a real network would carry only the encoded bytes.
-        let batch = EncodedBatch { decoded: None, ..batch };
-        let call = self.0.call(|servers| async move { ingester(&servers)?.append(&partition, &tenant, batch).await });
+        // Drop the decoded copy of the batch, because a real network would carry only the encoded
+        // bytes.
+        let batch = EncodedBatch {
+            decoded: None,
+            ..batch
+        };
+        let call = self.0.call(|servers| async move {
+            ingester(&servers)?.append(&partition, &tenant, batch).await
+        });
         self.0.limited(call).await
     }
 
-    async fn describe_tail(&self, request: v1::DescribeTailRequest) -> Result<v1::DescribeTailResponse, RpcError> {
-        self.0.limited(self.0.call(|servers| async move { ingester(&servers)?.describe_tail(request).await })).await
+    async fn describe_tail(
+        &self,
+        request: v1::DescribeTailRequest,
+    ) -> Result<v1::DescribeTailResponse, RpcError> {
+        self.0
+            .limited(
+                self.0.call(
+                    |servers| async move { ingester(&servers)?.describe_tail(request).await },
+                ),
+            )
+            .await
     }
 
     async fn tail(
         &self,
         request: v1::TailRequest,
     ) -> Result<BoxStream<'static, Result<RecordBatch, RpcError>>, RpcError> {
-        self.0.stream(|servers| async move { ingester(&servers)?.tail(request).await }).await
+        self.0
+            .stream(|servers| async move { ingester(&servers)?.tail(request).await })
+            .await
     }
 
     async fn flush(&self) -> Result<Vec<String>, RpcError> {
-        self.0.call(|servers| async move { ingester(&servers)?.flush().await }).await
+        self.0
+            .call(|servers| async move { ingester(&servers)?.flush().await })
+            .await
     }
 
     async fn status(&self) -> Result<Vec<v1::PartitionStatus>, RpcError> {
-        self.0.limited(self.0.call(|servers| async move { ingester(&servers)?.status().await })).await
+        self.0
+            .limited(
+                self.0
+                    .call(|servers| async move { ingester(&servers)?.status().await }),
+            )
+            .await
     }
 }
 
@@ -160,16 +215,32 @@ pub struct RemoteMeta(pub Wire);
 #[async_trait]
 impl MetaClient for RemoteMeta {
     async fn execute(&self, command: v1::Command) -> Result<v1::CommandResult, RpcError> {
-        self.0.limited(self.0.call(|servers| async move { meta(&servers)?.execute(command).await })).await
+        self.0
+            .limited(
+                self.0
+                    .call(|servers| async move { meta(&servers)?.execute(command).await }),
+            )
+            .await
     }
 
-    async fn heartbeat(&self, node: u64, incarnation: u64) -> Result<v1::HeartbeatResponse, RpcError> {
-        let call = self.0.call(move |servers| async move { meta(&servers)?.heartbeat(node, incarnation).await });
+    async fn heartbeat(
+        &self,
+        node: u64,
+        incarnation: u64,
+    ) -> Result<v1::HeartbeatResponse, RpcError> {
+        let call = self
+            .0
+            .call(move |servers| async move { meta(&servers)?.heartbeat(node, incarnation).await });
         self.0.limited(call).await
     }
 
-    async fn watch(&self, from_version: u64) -> Result<BoxStream<'static, Result<v1::Event, RpcError>>, RpcError> {
-        self.0.stream(move |servers| async move { meta(&servers)?.watch(from_version).await }).await
+    async fn watch(
+        &self,
+        from_version: u64,
+    ) -> Result<BoxStream<'static, Result<v1::Event, RpcError>>, RpcError> {
+        self.0
+            .stream(move |servers| async move { meta(&servers)?.watch(from_version).await })
+            .await
     }
 }
 
@@ -199,7 +270,10 @@ impl Transport for LogWire {
             }
         };
         match self.network.call(&self.from, host_of(addr), serve).await {
-            Ok(answer) => answer.map_err(|e| TransportError::Refused { target, message: e.to_string() }),
+            Ok(answer) => answer.map_err(|e| TransportError::Refused {
+                target,
+                message: e.to_string(),
+            }),
             Err(error) => Err(TransportError::Unreachable {
                 target,
                 addr: addr.to_owned(),

@@ -22,5 +22,9 @@ pub fn between(shortest: Duration, longest: Duration) -> Duration {
 
 /// Returns a random item, or `None` if there are none.
 pub fn one_of<T>(items: &[T]) -> Option<&T> {
-    if items.is_empty() { None } else { items.get(below(items.len() as u64) as usize) }
+    if items.is_empty() {
+        None
+    } else {
+        items.get(below(items.len() as u64) as usize)
+    }
 }

@@ -31,7 +31,8 @@ struct Arguments {
     /// The number of parallel runs.
     #[arg(long, default_value_t = 1)]
     jobs: usize,
-    /// Plant a fault into the product: ack-before-quorum, flush-twice, commit-without-object, lying-disk.
+    /// Plant a fault into the product: ack-before-quorum, flush-twice, commit-without-object,
+    /// lying-disk.
     #[arg(long)]
     bug: Option<Bug>,
     /// Stop at the first seed that fails.
@@ -55,17 +56,35 @@ fn main() -> Result<ExitCode> {
 
 fn one(seed: u64, arguments: &Arguments) -> Result<ExitCode> {
     if let Ok(filter) = std::env::var("SIM_LOG") {
-        tracing_subscriber::fmt().with_env_filter(filter).without_time().with_writer(std::io::stderr).init();
+        tracing_subscriber::fmt()
+            .with_env_filter(filter)
+            .without_time()
+            .with_writer(std::io::stderr)
+            .init();
     }
     let started = Instant::now();
-    let plan = Plan { seed, bug: arguments.bug.unwrap_or_default(), print: !arguments.quiet };
-    // Use a new thread, because Rust seeds hash maps once per thread, and that must happen after `entropy::begin`.
-    let simulation = std::thread::Builder::new().name("simulation".to_owned()).stack_size(32 << 20).spawn(move || {
-        entropy::begin();
-        run(plan)
-    });
-    let report = simulation?.join().map_err(|_| anyhow!("the simulation panicked"))??;
-    let result = if report.violations.is_empty() { "ok" } else { "VIOLATION" };
+    let plan = Plan {
+        seed,
+        bug: arguments.bug.unwrap_or_default(),
+        print: !arguments.quiet,
+    };
+    // Use a new thread, because Rust seeds hash maps once per thread, and that must happen after
+    // `entropy::begin`.
+    let simulation = std::thread::Builder::new()
+        .name("simulation".to_owned())
+        .stack_size(32 << 20)
+        .spawn(move || {
+            entropy::begin();
+            run(plan)
+        });
+    let report = simulation?
+        .join()
+        .map_err(|_| anyhow!("the simulation panicked"))??;
+    let result = if report.violations.is_empty() {
+        "ok"
+    } else {
+        "VIOLATION"
+    };
     println!(
         "seed {seed} {result} hash {:016x} events {} sent {} acked {} faults {} stale reads {} blocks {} simulated {:.0} s in {:.2} s",
         report.hash,
@@ -78,8 +97,15 @@ fn one(seed: u64, arguments: &Arguments) -> Result<ExitCode> {
         report.simulated.as_secs_f64(),
         started.elapsed().as_secs_f64(),
     );
-    report.violations.iter().for_each(|violation| println!("  {violation}"));
-    Ok(if report.violations.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    report
+        .violations
+        .iter()
+        .for_each(|violation| println!("  {violation}"));
+    Ok(if report.violations.is_empty() {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    })
 }
 
 /// A run in a process of its own.
@@ -90,10 +116,22 @@ struct Run {
 }
 
 fn many(arguments: &Arguments) -> Result<ExitCode> {
-    let clock = || SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |since| since.as_secs() * 1_000_000);
-    let mut next = arguments.first.unwrap_or_else(|| if arguments.minutes.is_some() { clock() } else { 1 });
+    let clock = || {
+        SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .map_or(1, |since| since.as_secs() * 1_000_000)
+    };
+    let mut next = arguments.first.unwrap_or_else(|| {
+        if arguments.minutes.is_some() {
+            clock()
+        } else {
+            1
+        }
+    });
     let started = Instant::now();
-    let until = arguments.minutes.map(|minutes| started + Duration::from_secs(60 * minutes));
+    let until = arguments
+        .minutes
+        .map(|minutes| started + Duration::from_secs(60 * minutes));
     let last = next.saturating_add(arguments.seeds);
     let (mut running, mut done, mut failed) = (VecDeque::<Run>::new(), 0u64, Vec::new());
     loop {
@@ -104,7 +142,9 @@ fn many(arguments: &Arguments) -> Result<ExitCode> {
             next += 1;
             continue;
         }
-        let Some(run) = running.pop_front() else { break };
+        let Some(run) = running.pop_front() else {
+            break;
+        };
         let seed = run.seed;
         done += 1;
         if let Some(what) = finish(run)? {
@@ -112,10 +152,18 @@ fn many(arguments: &Arguments) -> Result<ExitCode> {
             failed.push(seed);
         }
         if done.is_multiple_of(100) {
-            println!("{done} runs, {} failed, {:.0} s", failed.len(), started.elapsed().as_secs_f64());
+            println!(
+                "{done} runs, {} failed, {:.0} s",
+                failed.len(),
+                started.elapsed().as_secs_f64()
+            );
         }
     }
-    println!("{done} runs, {} failed, {:.0} s", failed.len(), started.elapsed().as_secs_f64());
+    println!(
+        "{done} runs, {} failed, {:.0} s",
+        failed.len(),
+        started.elapsed().as_secs_f64()
+    );
     if failed.is_empty() {
         return Ok(ExitCode::SUCCESS);
     }
@@ -126,12 +174,19 @@ fn many(arguments: &Arguments) -> Result<ExitCode> {
 
 fn start(seed: u64, arguments: &Arguments) -> Result<Run> {
     let mut command = Command::new(std::env::current_exe()?);
-    command.args(["--quiet", "--seed", &seed.to_string()]).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command
+        .args(["--quiet", "--seed", &seed.to_string()])
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
     if let Some(bug) = arguments.bug {
         command.args(["--bug", bug.name()]);
     }
     let child = command.spawn().context("starting a run")?;
-    Ok(Run { seed, child, started: Instant::now() })
+    Ok(Run {
+        seed,
+        child,
+        started: Instant::now(),
+    })
 }
 
 /// Waits for a run, and returns its failure, if any.
@@ -143,7 +198,10 @@ fn finish(mut run: Run) -> Result<Option<String>> {
         if run.started.elapsed() > LONGEST {
             run.child.kill()?;
             run.child.wait()?;
-            return Ok(Some(format!("seed {} is stuck: no end within {LONGEST:?}\n", run.seed)));
+            return Ok(Some(format!(
+                "seed {} is stuck: no end within {LONGEST:?}\n",
+                run.seed
+            )));
         }
         std::thread::park_timeout(Duration::from_millis(2));
     }
@@ -151,7 +209,10 @@ fn finish(mut run: Run) -> Result<Option<String>> {
     if output.status.success() {
         return Ok(None);
     }
-    let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let (out, err) = (
+        String::from_utf8_lossy(&output.stdout),
+        String::from_utf8_lossy(&output.stderr),
+    );
     let tail: Vec<&str> = err.lines().rev().take(20).collect();
     let tail: Vec<&str> = tail.into_iter().rev().collect();
     Ok(Some(format!("{out}{}\n", tail.join("\n"))))

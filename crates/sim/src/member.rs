@@ -1,4 +1,5 @@
-//! A node's membership, as in the real binary: it registers with a new incarnation and sends heartbeats.
+//! A node's membership, as in the real binary: it registers with a new incarnation and sends
+//! heartbeats.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,8 +17,8 @@ use crate::roles::{Role, address};
 /// How often a node sends a heartbeat to meta.
 const HEARTBEAT: Duration = Duration::from_secs(1);
 
-/// The incarnations stored on a node's disk, newest first. The simulation makes them durable at once, so a crash never
-/// loses one.
+/// The incarnations stored on a node's disk, newest first. The simulation makes them durable at
+/// once, so a crash never loses one.
 pub type Incarnations = Arc<Mutex<Vec<u64>>>;
 
 /// The identity with which a node's process registers with meta.
@@ -31,13 +32,24 @@ pub struct Member {
 }
 
 impl Member {
-    /// Creates the identity of a starting process. A node with state gets a new incarnation, which is added to `disk`.
+    /// Creates the identity of a starting process. A node with state gets a new incarnation, which
+    /// is added to `disk`.
     pub fn start(name: &str, zone: &str, role: Role, disk: Incarnations) -> Self {
-        let incarnation = if role == Role::Front { 0 } else { seam::random() | 1 };
+        let incarnation = if role == Role::Front {
+            0
+        } else {
+            seam::random() | 1
+        };
         if incarnation != 0 {
             disk.lock().insert(0, incarnation);
         }
-        Member { name: name.to_owned(), zone: zone.to_owned(), role, incarnation, disk }
+        Member {
+            name: name.to_owned(),
+            zone: zone.to_owned(),
+            role,
+            incarnation,
+            disk,
+        }
     }
 
     /// Returns the node's id.
@@ -49,13 +61,16 @@ impl Member {
     pub async fn register(&self, meta: &dyn MetaClient, view: &ClusterView) -> Result<()> {
         let known = self.disk.lock().clone();
         let mut refused = String::new();
-        let earlier = known.into_iter().filter(|incarnation| *incarnation != self.incarnation);
+        let earlier = known
+            .into_iter()
+            .filter(|incarnation| *incarnation != self.incarnation);
         for previous in earlier.chain([0]) {
             let result = self.try_register(meta, previous).await?;
             match result.outcome {
                 Some(Outcome::Node(node)) if node.id == self.id() => {
                     *self.disk.lock() = vec![self.incarnation];
-                    view.wait_for_version(result.version, Duration::from_secs(10)).await?;
+                    view.wait_for_version(result.version, Duration::from_secs(10))
+                        .await?;
                     return Ok(());
                 }
                 Some(Outcome::Rejection(rejection)) => refused = rejection.message,
@@ -65,7 +80,11 @@ impl Member {
         bail!("meta refused this node: {refused}");
     }
 
-    async fn try_register(&self, meta: &dyn MetaClient, previous_incarnation: u64) -> Result<v1::CommandResult> {
+    async fn try_register(
+        &self,
+        meta: &dyn MetaClient,
+        previous_incarnation: u64,
+    ) -> Result<v1::CommandResult> {
         let roles: &[&str] = match self.role {
             Role::Meta => &["meta"],
             Role::Ingester => &["ingester"],
@@ -79,12 +98,21 @@ impl Member {
             roles: roles.iter().map(|role| (*role).to_owned()).collect(),
             state: v1::NodeState::Active.into(),
             incarnation: self.incarnation,
-            // Registering does not cancel a drain, because meta keeps the node's existing drain flag.
+            // Registering does not cancel a drain, because meta keeps the node's existing drain
+            // flag.
             drain: false,
         };
-        let register = Kind::RegisterNode(v1::RegisterNode { node: Some(node), previous_incarnation });
+        let register = Kind::RegisterNode(v1::RegisterNode {
+            node: Some(node),
+            previous_incarnation,
+        });
         loop {
-            match meta.execute(v1::Command { kind: Some(register.clone()) }).await {
+            match meta
+                .execute(v1::Command {
+                    kind: Some(register.clone()),
+                })
+                .await
+            {
                 Ok(result) => return Ok(result),
                 Err(error) if error.is_retryable() => {}
                 Err(error) => return Err(error.into()),
@@ -92,12 +120,16 @@ impl Member {
         }
     }
 
-    /// Sends heartbeats to meta in a loop. Ends with an error if another process takes over this node's identity.
+    /// Sends heartbeats to meta in a loop. Ends with an error if another process takes over this
+    /// node's identity.
     pub async fn live(self, meta: Arc<dyn MetaClient>, view: Arc<ClusterView>) -> anyhow::Error {
         loop {
             let asked = seam::now();
             match meta.heartbeat(self.id(), self.incarnation).await {
-                Ok(v1::HeartbeatResponse { known: true, version }) => view.expect(version, asked),
+                Ok(v1::HeartbeatResponse {
+                    known: true,
+                    version,
+                }) => view.expect(version, asked),
                 Ok(v1::HeartbeatResponse { known: false, .. }) => {
                     if let Err(error) = self.register(&*meta, &view).await {
                         return error;
@@ -114,7 +146,10 @@ impl Member {
 pub async fn wait_for_catalog(meta: &dyn MetaClient, view: &ClusterView, node: u64) {
     loop {
         if let Ok(leader) = meta.heartbeat(node, 0).await
-            && view.wait_for_version(leader.version, Duration::from_secs(5)).await.is_ok()
+            && view
+                .wait_for_version(leader.version, Duration::from_secs(5))
+                .await
+                .is_ok()
         {
             return;
         }

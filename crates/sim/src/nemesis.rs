@@ -84,7 +84,8 @@ fn draw() -> Fault {
     Fault::Crash
 }
 
-/// Injects faults until `end` is set. Then waits until all faults are over, and returns how many were injected.
+/// Injects faults until `end` is set. Then waits until all faults are over, and returns how many
+/// were injected.
 pub async fn rage(world: Arc<World>, end: Arc<AtomicBool>) -> usize {
     let mut running = Vec::new();
     loop {
@@ -103,9 +104,13 @@ pub async fn rage(world: Arc<World>, end: Arc<AtomicBool>) -> usize {
 
 async fn inflict(world: Arc<World>, fault: Fault) {
     let names = world.all_names();
-    let Some(victim) = dice::one_of(&names).cloned() else { return };
+    let Some(victim) = dice::one_of(&names).cloned() else {
+        return;
+    };
     let lasts = dice::between(ms(100), ms(6000));
-    world.trace.line(format!("{fault:?} near {victim} for {lasts:?}"));
+    world
+        .trace
+        .line(format!("{fault:?} near {victim} for {lasts:?}"));
     match fault {
         Fault::Crash => down(&world, vec![victim], lasts).await,
         Fault::CrashZone => {
@@ -120,30 +125,62 @@ async fn inflict(world: Arc<World>, fault: Fault) {
         }
         Fault::Isolate => isolate(&world, &victim, lasts).await,
         Fault::CutLink => {
-            let Some(other) = dice::one_of(&names).filter(|other| **other != victim).cloned() else { return };
+            let Some(other) = dice::one_of(&names)
+                .filter(|other| **other != victim)
+                .cloned()
+            else {
+                return;
+            };
             cut(&world, vec![(victim, other)], lasts).await;
         }
         Fault::Split => {
             let left: Vec<&String> = names.iter().filter(|_| dice::chance(0.5)).collect();
             let right = names.iter().filter(|name| !left.contains(name));
             let pairs = right.flat_map(|r| left.iter().map(move |l| (r.clone(), (*l).clone())));
-            cut(&world, pairs.flat_map(|(a, b)| [(a.clone(), b.clone()), (b, a)]).collect(), lasts).await;
+            cut(
+                &world,
+                pairs
+                    .flat_map(|(a, b)| [(a.clone(), b.clone()), (b, a)])
+                    .collect(),
+                lasts,
+            )
+            .await;
         }
         Fault::SlowNetwork => {
-            weather(&world, Weather { latency: (ms(20), ms(300)), ..Weather::default() }, lasts).await;
+            weather(
+                &world,
+                Weather {
+                    latency: (ms(20), ms(300)),
+                    ..Weather::default()
+                },
+                lasts,
+            )
+            .await;
         }
         Fault::LossyNetwork => {
             let loss = dice::below(100) as f64 / 1000.0;
-            weather(&world, Weather { loss, ..Weather::default() }, lasts).await;
+            weather(
+                &world,
+                Weather {
+                    loss,
+                    ..Weather::default()
+                },
+                lasts,
+            )
+            .await;
         }
         Fault::SlowDisk => {
-            let Some(disk) = world.disk(&victim) else { return };
+            let Some(disk) = world.disk(&victim) else {
+                return;
+            };
             disk.set_sync_time(ms(50), ms(800));
             seam::sleep(lasts).await;
             disk.set_sync_time(ms(1), ms(6));
         }
         Fault::BrokenDisk => {
-            let Some(disk) = world.disk(&victim) else { return };
+            let Some(disk) = world.disk(&victim) else {
+                return;
+            };
             disk.set_failure(Some("an I/O error of the simulation".to_owned()));
             seam::sleep(lasts).await;
             disk.set_failure(None);
@@ -156,13 +193,25 @@ async fn inflict(world: Arc<World>, fault: Fault) {
         }
         Fault::FlakyStore => {
             let share = dice::below(400) as f64 / 1000.0;
-            let weather =
-                StoreWeather { errors: share, lost_answers: share / 2.0, torn: share / 2.0, ..Default::default() };
+            let weather = StoreWeather {
+                errors: share,
+                lost_answers: share / 2.0,
+                torn: share / 2.0,
+                ..Default::default()
+            };
             store(&world, weather, lasts).await;
         }
         Fault::StoreOutage => store(&world, StoreWeather::outage(), lasts).await,
         Fault::SlowStore => {
-            store(&world, StoreWeather { latency: (ms(300), ms(6000)), ..Default::default() }, lasts).await;
+            store(
+                &world,
+                StoreWeather {
+                    latency: (ms(300), ms(6000)),
+                    ..Default::default()
+                },
+                lasts,
+            )
+            .await;
         }
         Fault::Flush => flush(&world).await,
     }
@@ -181,7 +230,12 @@ async fn down(world: &World, names: Vec<String>, lasts: Duration) {
 async fn isolate(world: &World, victim: &str, lasts: Duration) {
     let (to, from) = [(true, true), (true, false), (false, true)][dice::below(3) as usize];
     let mut links = Vec::new();
-    for other in world.all_names().into_iter().chain(["client".to_owned()]).filter(|other| other != victim) {
+    for other in world
+        .all_names()
+        .into_iter()
+        .chain(["client".to_owned()])
+        .filter(|other| other != victim)
+    {
         if to {
             links.push((other.clone(), victim.to_owned()));
         }

@@ -1,4 +1,5 @@
-//! The simulated network between the nodes. A call can be delayed, lost or blocked, or its target can be down.
+//! The simulated network between the nodes. A call can be delayed, lost or blocked, or its target
+//! can be down.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -41,7 +42,11 @@ pub struct Weather {
 
 impl Default for Weather {
     fn default() -> Self {
-        Weather { latency: (Duration::from_millis(1), Duration::from_millis(4)), stragglers: 0.005, loss: 0.0 }
+        Weather {
+            latency: (Duration::from_millis(1), Duration::from_millis(4)),
+            stragglers: 0.005,
+            loss: 0.0,
+        }
     }
 }
 
@@ -74,12 +79,18 @@ pub fn host_of(address: &str) -> &str {
 impl Network {
     /// Creates a network without nodes.
     pub fn new(trace: Arc<Trace>) -> Arc<Self> {
-        Arc::new(Network { state: Mutex::default(), trace })
+        Arc::new(Network {
+            state: Mutex::default(),
+            trace,
+        })
     }
 
     /// Registers a process to receive calls under a name.
     pub fn attach(&self, name: &str, process: Arc<Process>, servers: Arc<Servers>) {
-        self.state.lock().sites.insert(name.to_owned(), Site { process, servers });
+        self.state
+            .lock()
+            .sites
+            .insert(name.to_owned(), Site { process, servers });
     }
 
     /// Unregisters the process with this name.
@@ -89,17 +100,27 @@ impl Network {
 
     /// Returns a node's services, if the node is running.
     pub fn servers(&self, name: &str) -> Option<Arc<Servers>> {
-        self.state.lock().sites.get(name).map(|site| site.servers.clone())
+        self.state
+            .lock()
+            .sites
+            .get(name)
+            .map(|site| site.servers.clone())
     }
 
     /// Blocks all messages from one node to another.
     pub fn cut(&self, from: &str, to: &str) {
-        self.state.lock().cut.insert((from.to_owned(), to.to_owned()));
+        self.state
+            .lock()
+            .cut
+            .insert((from.to_owned(), to.to_owned()));
     }
 
     /// Undoes one [`cut`](Self::cut).
     pub fn mend(&self, from: &str, to: &str) {
-        self.state.lock().cut.remove(&(from.to_owned(), to.to_owned()));
+        self.state
+            .lock()
+            .cut
+            .remove(&(from.to_owned(), to.to_owned()));
     }
 
     /// Unblocks all links.
@@ -114,7 +135,10 @@ impl Network {
 
     /// Returns whether the link from one node to another is blocked.
     pub fn is_cut(&self, from: &str, to: &str) -> bool {
-        self.state.lock().cut.contains(&(from.to_owned(), to.to_owned()))
+        self.state
+            .lock()
+            .cut
+            .contains(&(from.to_owned(), to.to_owned()))
     }
 
     /// Simulates the delivery of one message. Returns false if it is lost.
@@ -143,14 +167,21 @@ impl Network {
             seam::sleep(CONNECT).await;
             return Err(CallError::Unreachable);
         }
-        let Some(site) = self.state.lock().sites.get(to).cloned() else { return Err(CallError::Unreachable) };
+        let Some(site) = self.state.lock().sites.get(to).cloned() else {
+            return Err(CallError::Unreachable);
+        };
         self.trace.tick(from, to, 0);
         let (answer, answered) = oneshot::channel();
         let handler = site.process.start(async move {
             // Ignore a failure to send the response, because the caller may have stopped waiting.
             let _ = answer.send(serve(site.servers).await);
         });
-        let mut hang_up = HangUp { network: self, from, to, handler: Some(handler.abort_handle()) };
+        let mut hang_up = HangUp {
+            network: self,
+            from,
+            to,
+            handler: Some(handler.abort_handle()),
+        };
         let answer = answered.await;
         hang_up.handler = None;
         let arrived = self.travel(to, from).await;
@@ -166,8 +197,8 @@ impl Network {
     }
 }
 
-/// Aborts the server's request handler when the caller drops the call, as HTTP/2 does. If the link to the server is
-/// blocked, the handler keeps running.
+/// Aborts the server's request handler when the caller drops the call, as HTTP/2 does. If the link
+/// to the server is blocked, the handler keeps running.
 struct HangUp<'a> {
     network: &'a Network,
     from: &'a str,

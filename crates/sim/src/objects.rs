@@ -11,8 +11,8 @@ use futures::stream::BoxStream;
 use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::{
-    CopyOptions, Error, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore,
-    PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
+    CopyOptions, Error, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta,
+    ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
 use parking_lot::Mutex;
 
@@ -35,14 +35,22 @@ pub struct StoreWeather {
 impl Default for StoreWeather {
     fn default() -> Self {
         let latency = (Duration::from_millis(5), Duration::from_millis(40));
-        StoreWeather { latency, errors: 0.0, lost_answers: 0.0, torn: 0.0 }
+        StoreWeather {
+            latency,
+            errors: 0.0,
+            lost_answers: 0.0,
+            torn: 0.0,
+        }
     }
 }
 
 impl StoreWeather {
     /// Returns settings with which every request fails.
     pub fn outage() -> Self {
-        StoreWeather { errors: 1.0, ..StoreWeather::default() }
+        StoreWeather {
+            errors: 1.0,
+            ..StoreWeather::default()
+        }
     }
 }
 
@@ -56,7 +64,11 @@ pub struct SimStore {
 impl SimStore {
     /// Creates an empty store.
     pub fn new(trace: Arc<Trace>) -> Arc<Self> {
-        Arc::new(SimStore { objects: InMemory::new(), weather: Mutex::default(), trace })
+        Arc::new(SimStore {
+            objects: InMemory::new(),
+            weather: Mutex::default(),
+            trace,
+        })
     }
 
     /// Sets the store's latency and failure rates.
@@ -64,13 +76,17 @@ impl SimStore {
         *self.weather.lock() = weather;
     }
 
-    /// Returns the underlying store, so that the invariant checks can read it without injected faults.
+    /// Returns the underlying store, so that the invariant checks can read it without injected
+    /// faults.
     pub fn objects(&self) -> &InMemory {
         &self.objects
     }
 
     fn failed(what: &str) -> Error {
-        Error::Generic { store: "simulation", source: format!("{what} failed").into() }
+        Error::Generic {
+            store: "simulation",
+            source: format!("{what} failed").into(),
+        }
     }
 
     /// Simulates the latency and the random failure of one request.
@@ -99,12 +115,19 @@ impl fmt::Debug for SimStore {
 
 #[async_trait]
 impl ObjectStore for SimStore {
-    async fn put_opts(&self, location: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
+    async fn put_opts(
+        &self,
+        location: &Path,
+        payload: PutPayload,
+        options: PutOptions,
+    ) -> Result<PutResult> {
         let weather = self.request("put", location.as_ref()).await?;
         if weather.torn > 0.0 && dice::chance(weather.torn) {
             let bytes = bytes::Bytes::from(payload);
             let part = bytes.slice(..dice::below(bytes.len() as u64 + 1) as usize);
-            self.objects.put_opts(location, part.into(), options).await?;
+            self.objects
+                .put_opts(location, part.into(), options)
+                .await?;
             return Err(Self::failed("an upload that was torn"));
         }
         let done = self.objects.put_opts(location, payload, options).await?;
@@ -128,8 +151,12 @@ impl ObjectStore for SimStore {
         self.objects.get_opts(location, options).await
     }
 
-    fn delete_stream(&self, locations: BoxStream<'static, Result<Path>>) -> BoxStream<'static, Result<Path>> {
-        // Inject no faults into deletions. A failed deletion would only leave an orphan, and crashes already test that.
+    fn delete_stream(
+        &self,
+        locations: BoxStream<'static, Result<Path>>,
+    ) -> BoxStream<'static, Result<Path>> {
+        // Inject no faults into deletions. A failed deletion would only leave an orphan, and
+        // crashes already test that.
         self.objects.delete_stream(locations)
     }
 
@@ -141,7 +168,8 @@ impl ObjectStore for SimStore {
     }
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
-        self.request("list", prefix.map_or("", |prefix| prefix.as_ref())).await?;
+        self.request("list", prefix.map_or("", |prefix| prefix.as_ref()))
+            .await?;
         self.objects.list_with_delimiter(prefix).await
     }
 

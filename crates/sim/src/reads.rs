@@ -18,11 +18,19 @@ use crate::world::World;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Queries how often each record id occurs.
-pub async fn ids(world: &World, querier: &str, signal: Signal) -> Result<BTreeMap<u64, u64>, String> {
-    let asked = world.network.call("client", querier, move |servers| async move {
-        let Some(front) = servers.front() else { return Err("the querier is starting".to_owned()) };
-        ask(front, signal).await
-    });
+pub async fn ids(
+    world: &World,
+    querier: &str,
+    signal: Signal,
+) -> Result<BTreeMap<u64, u64>, String> {
+    let asked = world
+        .network
+        .call("client", querier, move |servers| async move {
+            let Some(front) = servers.front() else {
+                return Err("the querier is starting".to_owned());
+            };
+            ask(front, signal).await
+        });
     match seam::timeout(PATIENCE, asked).await {
         Ok(Ok(answer)) => answer,
         Ok(Err(error)) => Err(format!("{error:?}")),
@@ -34,15 +42,29 @@ async fn ask(front: Front, signal: Signal) -> Result<BTreeMap<u64, u64>, String>
     let (id, table, sent) = (signal.id_column(), signal.table(), signal.sent());
     let query = format!("SELECT {id} AS id, count(*) AS n FROM {table} WHERE {sent} GROUP BY 1");
     let engine: Arc<_> = front.engine;
-    let mut answer = engine.sql(&TenantSet::default(), &query).await.map_err(|e| e.to_string())?;
+    let mut answer = engine
+        .sql(&TenantSet::default(), &query)
+        .await
+        .map_err(|e| e.to_string())?;
     if !answer.missing.is_empty() {
-        return Err(format!("the answer says that it is partial, without {}", answer.missing.join(", ")));
+        return Err(format!(
+            "the answer says that it is partial, without {}",
+            answer.missing.join(", ")
+        ));
     }
     let mut found = BTreeMap::new();
     while let Some(batch) = answer.stream.next().await {
         let batch = batch.map_err(|e| e.to_string())?;
-        let (ids, counts) = (batch.column(0).as_primitive::<Int64Type>(), batch.column(1).as_primitive::<Int64Type>());
-        found.extend(ids.values().iter().zip(counts.values()).map(|(id, n)| (*id as u64, *n as u64)));
+        let (ids, counts) = (
+            batch.column(0).as_primitive::<Int64Type>(),
+            batch.column(1).as_primitive::<Int64Type>(),
+        );
+        found.extend(
+            ids.values()
+                .iter()
+                .zip(counts.values())
+                .map(|(id, n)| (*id as u64, *n as u64)),
+        );
     }
     Ok(found)
 }

@@ -23,7 +23,8 @@ use crate::member::{Incarnations, Member, wait_for_catalog};
 use crate::network::Network;
 use crate::objects::SimStore;
 
-/// The timeout of a query. The compactor keeps replaced blocks longer than this, so running queries can read them.
+/// The timeout of a query. The compactor keeps replaced blocks longer than this, so running queries
+/// can read them.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// The role of a simulated node.
@@ -65,7 +66,8 @@ pub struct Servers {
     ingester: OnceLock<Arc<dyn IngesterClient>>,
     ingester_node: OnceLock<Arc<Ingester>>,
     front: OnceLock<Front>,
-    /// Set to an error message when meta no longer accepts this process as its node. The process must then exit.
+    /// Set to an error message when meta no longer accepts this process as its node. The process
+    /// must then exit.
     disowned: watch::Sender<Option<String>>,
 }
 
@@ -132,7 +134,11 @@ impl Servers {
         };
         let mut disowned = self.disowned.subscribe();
         let disowned = async move {
-            match disowned.wait_for(Option::is_some).await.map(|why| why.clone()) {
+            match disowned
+                .wait_for(Option::is_some)
+                .await
+                .map(|why| why.clone())
+            {
                 Ok(Some(why)) => anyhow!(why),
                 _ => std::future::pending().await,
             }
@@ -162,9 +168,16 @@ pub fn address(name: &str) -> String {
     format!("{name}:7801")
 }
 
-/// Starts a machine's roles in the same order as the real binary. Each role accepts calls as soon as it has started.
+/// Starts a machine's roles in the same order as the real binary. Each role accepts calls as soon
+/// as it has started.
 pub async fn open(machine: Machine, around: &Surroundings, servers: &Arc<Servers>) -> Result<()> {
-    let Machine { role, name, zone, disk, incarnations } = machine;
+    let Machine {
+        role,
+        name,
+        zone,
+        disk,
+        incarnations,
+    } = machine;
     let member = Member::start(&name, &zone, role, incarnations);
     if role == Role::Meta {
         open_meta(&name, &disk, around, servers).await?;
@@ -179,7 +192,10 @@ pub async fn open(machine: Machine, around: &Surroundings, servers: &Arc<Servers
         () = wait_for_catalog(&*meta, &view, member.id()) => {}
     }
     member.register(&*meta, &view).await?;
-    let (living, told) = (member.clone().live(meta.clone(), view.clone()), servers.clone());
+    let (living, told) = (
+        member.clone().live(meta.clone(), view.clone()),
+        servers.clone(),
+    );
     seam::spawn(async move {
         let why = living.await;
         told.disowned.send_replace(Some(format!("{why:#}")));
@@ -198,8 +214,16 @@ pub async fn open(machine: Machine, around: &Surroundings, servers: &Arc<Servers
     }
 }
 
-fn open_log(name: &str, disk: &Arc<MemoryDisk>, around: &Surroundings, servers: &Servers) -> Arc<Host> {
-    let transport = Arc::new(LogWire { network: around.network.clone(), from: name.to_owned() });
+fn open_log(
+    name: &str,
+    disk: &Arc<MemoryDisk>,
+    around: &Surroundings,
+    servers: &Servers,
+) -> Arc<Host> {
+    let transport = Arc::new(LogWire {
+        network: around.network.clone(),
+        from: name.to_owned(),
+    });
     let store = Store::memory(disk, StoreOptions::default());
     let host = Host::new(node_id(name), store, transport, HostOptions::default());
     servers.host.get_or_init(|| host).clone()
@@ -212,7 +236,12 @@ fn meta_client(name: &str, around: &Surroundings, servers: &Servers) -> Arc<dyn 
         let wire = Wire::new(&around.network, name, &address);
         (address, Arc::new(RemoteMeta(wire)))
     };
-    let others = around.metas.iter().filter(|meta| *meta != name).map(client).collect();
+    let others = around
+        .metas
+        .iter()
+        .filter(|meta| *meta != name)
+        .map(client)
+        .collect();
     let mut router = MetaRouter::new(others);
     if let Some(local) = servers.meta() {
         router = router.with_local(&address(name), local);
@@ -220,13 +249,35 @@ fn meta_client(name: &str, around: &Surroundings, servers: &Servers) -> Arc<dyn 
     around.bug.in_meta_client(Arc::new(router), &around.objects)
 }
 
-async fn open_meta(name: &str, disk: &Arc<MemoryDisk>, around: &Surroundings, servers: &Servers) -> Result<()> {
+async fn open_meta(
+    name: &str,
+    disk: &Arc<MemoryDisk>,
+    around: &Surroundings,
+    servers: &Servers,
+) -> Result<()> {
     let host = open_log(name, disk, around, servers);
-    let members: BTreeMap<u64, String> = around.metas.iter().map(|meta| (node_id(meta), address(meta))).collect();
-    let placement = Some(PlacementOptions { replication_factor: 3, partitions_per_signal: 1 });
-    let control = ControlOptions { lost_after: around.lost_after, placement, ..ControlOptions::default() };
-    // Use small limits, so that even a short run makes meta take snapshots and truncate its history of changes.
-    let options = MetaOptions { trim_every: 40, history_changes: 30, control, ..MetaOptions::new(members, true) };
+    let members: BTreeMap<u64, String> = around
+        .metas
+        .iter()
+        .map(|meta| (node_id(meta), address(meta)))
+        .collect();
+    let placement = Some(PlacementOptions {
+        replication_factor: 3,
+        partitions_per_signal: 1,
+    });
+    let control = ControlOptions {
+        lost_after: around.lost_after,
+        placement,
+        ..ControlOptions::default()
+    };
+    // Use small limits, so that even a short run makes meta take snapshots and truncate its history
+    // of changes.
+    let options = MetaOptions {
+        trim_every: 40,
+        history_changes: 30,
+        control,
+        ..MetaOptions::new(members, true)
+    };
     let meta = Meta::open(&host, options).await?;
     meta.wait_ready().await?;
     servers.meta_node.get_or_init(|| meta.clone());
@@ -241,28 +292,62 @@ async fn open_ingester(
     around: &Surroundings,
     servers: &Servers,
 ) -> Result<()> {
-    let Some(host) = servers.host() else { return Ok(()) };
-    let store = BlockStore { store: around.objects.clone(), local_root: None };
+    let Some(host) = servers.host() else {
+        return Ok(());
+    };
+    let store = BlockStore {
+        store: around.objects.clone(),
+        local_root: None,
+    };
     let ingester = Ingester::open(id, host, meta, view, store, around.ingester.clone()).await?;
     servers.ingester_node.get_or_init(|| ingester.clone());
-    servers.ingester.get_or_init(|| around.bug.in_ingester(ingester));
+    servers
+        .ingester
+        .get_or_init(|| around.bug.in_ingester(ingester));
     Ok(())
 }
 
-fn open_front(name: &str, meta: Arc<dyn MetaClient>, view: Arc<ClusterView>, around: &Surroundings, servers: &Servers) {
+fn open_front(
+    name: &str,
+    meta: Arc<dyn MetaClient>,
+    view: Arc<ClusterView>,
+    around: &Surroundings,
+    servers: &Servers,
+) {
     let (network, from) = (around.network.clone(), name.to_owned());
     let connect = move |address: &str| -> Result<Arc<dyn IngesterClient>, RpcError> {
-        Ok(Arc::new(RemoteIngester(Wire::new(&network, &from, address))))
+        Ok(Arc::new(RemoteIngester(Wire::new(
+            &network, &from, address,
+        ))))
     };
     let directory = Arc::new(ClusterDirectory::new(view.clone(), None, Box::new(connect)));
     let receiver = Receiver::new(Default::default(), meta, view.clone(), directory.clone());
-    let options = EngineOptions { target_partitions: 1, timeout: QUERY_TIMEOUT, ..EngineOptions::default() };
-    let engine = Arc::new(Engine::new(view.clone(), directory, around.objects.clone(), options));
-    servers.front.get_or_init(|| Front { receive: bonghwa_distributor::http::router(receiver), engine, view });
+    let options = EngineOptions {
+        target_partitions: 1,
+        timeout: QUERY_TIMEOUT,
+        ..EngineOptions::default()
+    };
+    let engine = Arc::new(Engine::new(
+        view.clone(),
+        directory,
+        around.objects.clone(),
+        options,
+    ));
+    servers.front.get_or_init(|| Front {
+        receive: bonghwa_distributor::http::router(receiver),
+        engine,
+        view,
+    });
 }
 
-/// Runs a compactor until the process ends. Compaction windows are only seconds long, because simulations are short.
-fn open_compactor(node: u64, meta: Arc<dyn MetaClient>, view: &Arc<ClusterView>, around: &Surroundings) -> Result<()> {
+/// Runs a compactor until the process ends. Compaction windows are only seconds long, because
+/// simulations are short.
+fn open_compactor(
+    node: u64,
+    meta: Arc<dyn MetaClient>,
+    view: &Arc<ClusterView>,
+    around: &Surroundings,
+) -> Result<()> {
     let options = CompactorOptions {
         interval: Duration::from_secs(4),
         windows: vec![Duration::from_secs(5), Duration::from_secs(20)],
@@ -272,8 +357,12 @@ fn open_compactor(node: u64, meta: Arc<dyn MetaClient>, view: &Arc<ClusterView>,
         grace: QUERY_TIMEOUT + Duration::from_secs(3),
         ..CompactorOptions::default()
     };
-    let storage = Storage { store: around.objects.clone(), local_root: None };
-    let compactor = Compactor::new(node, meta, view.clone(), storage, options).map_err(|e| anyhow!(e))?;
+    let storage = Storage {
+        store: around.objects.clone(),
+        local_root: None,
+    };
+    let compactor =
+        Compactor::new(node, meta, view.clone(), storage, options).map_err(|e| anyhow!(e))?;
     seam::spawn(compactor.run()).detach();
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! One simulation run: starts a cluster, injects faults under load, ends the faults, and checks the cluster's data.
+//! One simulation run: starts a cluster, injects faults under load, ends the faults, and checks the
+//! cluster's data.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -63,21 +64,30 @@ pub struct Report {
 /// The messages of all panics in this process. A panic in any task counts as a violation.
 static PANICS: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
-/// Runs a plan on this thread. Call it once per process, because leftover state would affect the next run.
+/// Runs a plan on this thread. Call it once per process, because leftover state would affect the
+/// next run.
 pub fn run(plan: Plan) -> Result<Report> {
     std::panic::set_hook(Box::new(|panic| {
         eprintln!("{panic}");
         PANICS.lock().push(panic.to_string());
     }));
-    let runtime = Builder::new_current_thread().enable_time().start_paused(true).build()?;
+    let runtime = Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build()?;
     runtime.block_on(async {
         let _simulation = seam::simulate(plan.seed, EPOCH);
         let kind = Kind::draw();
         let world = build(plan, kind);
         world.trace.line(format!("{kind:?}"));
         let mut report = Report::default();
-        if seam::timeout(LONGEST, live(&world, kind, &mut report)).await.is_err() {
-            world.violation(format!("the run did not end within {LONGEST:?} of simulated time"));
+        if seam::timeout(LONGEST, live(&world, kind, &mut report))
+            .await
+            .is_err()
+        {
+            world.violation(format!(
+                "the run did not end within {LONGEST:?} of simulated time"
+            ));
         }
         for name in world.all_names() {
             world.crash(&name, true);
@@ -100,8 +110,8 @@ pub fn run(plan: Plan) -> Result<Report> {
 struct Kind {
     /// Whether ingesters are added, drained and destroyed during the run.
     membership: bool,
-    /// How often clients try to send a batch. It is 1 if membership changes, because the product does not deduplicate a
-    /// retry after the partition was replaced.
+    /// How often clients try to send a batch. It is 1 if membership changes, because the product
+    /// does not deduplicate a retry after the partition was replaced.
     attempts: u32,
     /// The time after which a silent node counts as lost.
     lost_after: Duration,
@@ -114,10 +124,20 @@ impl Kind {
         let compacts = dice::chance(0.5);
         if dice::chance(0.4) {
             let lost_after = dice::between(Duration::from_secs(15), Duration::from_secs(25));
-            return Kind { membership: true, attempts: 1, lost_after, compacts };
+            return Kind {
+                membership: true,
+                attempts: 1,
+                lost_after,
+                compacts,
+            };
         }
         let attempts = 1 + dice::below(5) as u32;
-        Kind { membership: false, attempts, lost_after: Duration::from_secs(600), compacts }
+        Kind {
+            membership: false,
+            attempts,
+            lost_after: Duration::from_secs(600),
+            compacts,
+        }
     }
 }
 
@@ -130,14 +150,27 @@ fn build(plan: Plan, kind: Kind) -> Arc<World> {
         head_bytes: 4 << 20,
         ..IngesterOptions::default()
     };
-    let Kind { lost_after, compacts, .. } = kind;
-    let settings = Settings { metas: metas.clone(), ingester, lost_after, compacts };
+    let Kind {
+        lost_after,
+        compacts,
+        ..
+    } = kind;
+    let settings = Settings {
+        metas: metas.clone(),
+        ingester,
+        lost_after,
+        compacts,
+    };
     let world = World::new(settings, plan.bug, plan.print);
     for (at, name) in metas.iter().enumerate() {
         world.add(name, Role::Meta, &format!("zone-{}", at + 1));
     }
     for at in 1..=3 {
-        world.add(&format!("ingester-{at}"), Role::Ingester, &format!("zone-{at}"));
+        world.add(
+            &format!("ingester-{at}"),
+            Role::Ingester,
+            &format!("zone-{at}"),
+        );
     }
     for at in 1..=2 {
         world.add(&format!("front-{at}"), Role::Front, &format!("zone-{at}"));
@@ -151,7 +184,10 @@ async fn live(world: &Arc<World>, kind: Kind, report: &mut Report) {
     serving::check(world, &mut first).await;
     world.trace.line("the cluster serves".to_owned());
 
-    let (no_more_faults, no_more_load) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
+    let (no_more_faults, no_more_load) = (
+        Arc::new(AtomicBool::new(false)),
+        Arc::new(AtomicBool::new(false)),
+    );
     let mut tasks = Vec::new();
     for (at, signal) in Signal::ALL.into_iter().enumerate() {
         let generator = generator(2 + at as u64);
@@ -166,7 +202,11 @@ async fn live(world: &Arc<World>, kind: Kind, report: &mut Report) {
     tasks.push(seam::spawn(read_until(world.clone(), no_more_load.clone())));
     let nemesis = seam::spawn(nemesis::rage(world.clone(), no_more_faults.clone()));
     let changes = seam::spawn(membership::change(world.clone(), kind.membership));
-    seam::sleep(dice::between(Duration::from_secs(15), Duration::from_secs(40))).await;
+    seam::sleep(dice::between(
+        Duration::from_secs(15),
+        Duration::from_secs(40),
+    ))
+    .await;
     no_more_faults.store(true, Ordering::Relaxed);
     match nemesis.join().await.context("the nemesis panicked") {
         Ok(faults) => report.faults = faults,
@@ -174,7 +214,9 @@ async fn live(world: &Arc<World>, kind: Kind, report: &mut Report) {
     }
     world.network.mend_all();
     if seam::timeout(SETTLE, changes.join()).await.is_err() {
-        world.violation(format!("the membership did not settle within {SETTLE:?} after the last fault"));
+        world.violation(format!(
+            "the membership did not settle within {SETTLE:?} after the last fault"
+        ));
     }
     world.trace.line("the faults have ended".to_owned());
     seam::sleep(Duration::from_secs(5)).await;
@@ -203,11 +245,21 @@ async fn live(world: &Arc<World>, kind: Kind, report: &mut Report) {
 /// Queries periodically during faults. A query may fail, but must not return wrong results.
 async fn read_until(world: Arc<World>, end: Arc<AtomicBool>) {
     while !end.load(Ordering::Relaxed) {
-        seam::sleep(dice::between(Duration::from_millis(500), Duration::from_secs(5))).await;
+        seam::sleep(dice::between(
+            Duration::from_millis(500),
+            Duration::from_secs(5),
+        ))
+        .await;
         let fronts = world.names(Role::Front);
-        let (Some(querier), Some(signal)) = (dice::one_of(&fronts), dice::one_of(&Signal::ALL)) else { return };
+        let (Some(querier), Some(signal)) = (dice::one_of(&fronts), dice::one_of(&Signal::ALL))
+        else {
+            return;
+        };
         if let Err(error) = exactly_once::check(&world, querier, *signal, true).await {
-            world.trace.line(format!("a query of {} by {querier} failed: {error}", signal.table()));
+            world.trace.line(format!(
+                "a query of {} by {querier} failed: {error}",
+                signal.table()
+            ));
         }
     }
 }

@@ -7,7 +7,8 @@ use bonghwa_seam::{self as seam, Instant};
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// How many of the most recent event descriptions are kept, to be reported if an invariant is violated.
+/// How many of the most recent event descriptions are kept, to be reported if an invariant is
+/// violated.
 const RECENT: usize = 400;
 
 /// The events of a run in their order.
@@ -27,7 +28,11 @@ struct Inner {
 impl Trace {
     /// Starts a trace. With `print`, each event is also written to standard error.
     pub fn new(print: bool) -> Self {
-        Trace { start: seam::now(), print, inner: Mutex::default() }
+        Trace {
+            start: seam::now(),
+            print,
+            inner: Mutex::default(),
+        }
     }
 
     /// Returns simulated time since the start.
@@ -51,8 +56,8 @@ impl Trace {
         }
     }
 
-    /// Adds a frequent event, such as a network message or an object store request, to the run's hash and event count.
-    /// No text is printed or kept for the event.
+    /// Adds a frequent event, such as a network message or an object store request, to the run's
+    /// hash and event count. No text is printed or kept for the event.
     pub fn tick(&self, from: &str, to: &str, detail: u64) {
         let at = self.elapsed().as_nanos() as u64;
         let mut inner = self.inner.lock();

@@ -19,7 +19,8 @@ use crate::world::World;
 /// How long a client waits for an answer.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// Sends batches of one signal until `end` is set. Tries each batch up to `attempts` times, always with the same bytes.
+/// Sends batches of one signal until `end` is set. Tries each batch up to `attempts` times, always
+/// with the same bytes.
 pub async fn send_until(
     world: Arc<World>,
     signal: Signal,
@@ -35,9 +36,17 @@ pub async fn send_until(
             if send_one(&world, &batch).await.is_ok() {
                 break;
             }
-            seam::sleep(dice::between(Duration::from_millis(50), Duration::from_millis(1000))).await;
+            seam::sleep(dice::between(
+                Duration::from_millis(50),
+                Duration::from_millis(1000),
+            ))
+            .await;
         }
-        seam::sleep(dice::between(Duration::from_millis(20), Duration::from_millis(500))).await;
+        seam::sleep(dice::between(
+            Duration::from_millis(20),
+            Duration::from_millis(500),
+        ))
+        .await;
     }
 }
 
@@ -52,7 +61,10 @@ pub async fn send_one(world: &Arc<World>, batch: &Batch) -> Result<(), String> {
         Ok(()) => world.ledger.acked(batch),
         Err(error) => {
             let first = batch.records.first().map_or(0, |record| record.id);
-            world.trace.line(format!("{:?} {first:#x} by {front} was not acked: {error}", batch.signal));
+            world.trace.line(format!(
+                "{:?} {first:#x} by {front} was not acked: {error}",
+                batch.signal
+            ));
         }
     }
     answer
@@ -65,7 +77,11 @@ async fn post(world: &World, front: &str, batch: &Batch) -> Result<(), String> {
         .map_err(|e| e.to_string())?;
     let answer = world.network.call("client", front, |servers| async move {
         let front = servers.front()?;
-        let response = front.receive.oneshot(request).await.unwrap_or_else(|never| match never {});
+        let response = front
+            .receive
+            .oneshot(request)
+            .await
+            .unwrap_or_else(|never| match never {});
         let status = response.status();
         let body = response.into_body().collect().await.ok()?;
         Some((status, body.to_bytes()))
@@ -84,5 +100,8 @@ async fn post(world: &World, front: &str, batch: &Batch) -> Result<(), String> {
 
 /// Returns the printable text in a protobuf status.
 fn printable(body: &[u8]) -> String {
-    String::from_utf8_lossy(body).chars().filter(|c| !c.is_control()).collect()
+    String::from_utf8_lossy(body)
+        .chars()
+        .filter(|c| !c.is_control())
+        .collect()
 }

@@ -1,5 +1,5 @@
-//! The state of a simulation run: the nodes and their disks, the network, the object store, and the ids of the
-//! telemetry records that were sent and acked.
+//! The state of a simulation run: the nodes and their disks, the network, the object store, and the
+//! ids of the telemetry records that were sent and acked.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +22,8 @@ use crate::roles::{self, Machine, Role, Servers, Surroundings};
 use crate::trace::Trace;
 
 /// The minimum and maximum delay before a process that exited is restarted.
-const RESTART_PAUSE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_millis(2000));
+const RESTART_PAUSE: (Duration, Duration) =
+    (Duration::from_millis(200), Duration::from_millis(2000));
 /// How long a process may take to shut down cleanly before it is killed.
 const STOP_PATIENCE: Duration = Duration::from_secs(30);
 
@@ -76,12 +77,18 @@ struct Exit {
 }
 
 impl World {
-    /// Creates a simulated cluster without nodes, and spawns the task that restarts processes after they exit.
+    /// Creates a simulated cluster without nodes, and spawns the task that restarts processes after
+    /// they exit.
     pub fn new(settings: Settings, bug: Bug, print: bool) -> Arc<Self> {
         let trace = Arc::new(Trace::new(print));
         let network = Network::new(trace.clone());
         let objects = SimStore::new(trace.clone());
-        let Settings { metas, ingester, lost_after, compacts } = settings;
+        let Settings {
+            metas,
+            ingester,
+            lost_after,
+            compacts,
+        } = settings;
         let around = Surroundings {
             network: network.clone(),
             objects: objects.clone(),
@@ -114,15 +121,32 @@ impl World {
         disk.set_sync_time(Duration::from_millis(1), Duration::from_millis(6));
         disk.set_lying(self.bug == Bug::LyingDisk && role == Role::Ingester);
         let (name, zone) = (name.to_owned(), zone.to_owned());
-        let machine = Machine { role, name: name.clone(), zone, disk, incarnations: Incarnations::default() };
-        let node = Node { machine, process: None, life: 0, held: false, clock_error: 0 };
+        let machine = Machine {
+            role,
+            name: name.clone(),
+            zone,
+            disk,
+            incarnations: Incarnations::default(),
+        };
+        let node = Node {
+            machine,
+            process: None,
+            life: 0,
+            held: false,
+            clock_error: 0,
+        };
         self.nodes.lock().insert(name.clone(), node);
         self.start(&name);
     }
 
     /// Returns the names of the nodes of a role.
     pub fn names(&self, role: Role) -> Vec<String> {
-        self.nodes.lock().iter().filter(|(_, node)| node.machine.role == role).map(|(name, _)| name.clone()).collect()
+        self.nodes
+            .lock()
+            .iter()
+            .filter(|(_, node)| node.machine.role == role)
+            .map(|(name, _)| name.clone())
+            .collect()
     }
 
     /// Returns the names of all nodes.
@@ -132,18 +156,28 @@ impl World {
 
     /// Returns the names of the nodes of a zone.
     pub fn in_zone(&self, zone: &str) -> Vec<String> {
-        self.nodes.lock().iter().filter(|(_, node)| node.machine.zone == zone).map(|(name, _)| name.clone()).collect()
+        self.nodes
+            .lock()
+            .iter()
+            .filter(|(_, node)| node.machine.zone == zone)
+            .map(|(name, _)| name.clone())
+            .collect()
     }
 
     /// Returns a node's disk.
     pub fn disk(&self, name: &str) -> Option<Arc<MemoryDisk>> {
-        self.nodes.lock().get(name).map(|node| node.machine.disk.clone())
+        self.nodes
+            .lock()
+            .get(name)
+            .map(|node| node.machine.disk.clone())
     }
 
     /// Starts a node's process, unless it is already running.
     pub fn start(&self, name: &str) {
         let mut nodes = self.nodes.lock();
-        let Some(node) = nodes.get_mut(name).filter(|node| node.process.is_none()) else { return };
+        let Some(node) = nodes.get_mut(name).filter(|node| node.process.is_none()) else {
+            return;
+        };
         let process = Process::new();
         process.set_clock_error(node.clock_error);
         node.process = Some(process.clone());
@@ -165,33 +199,45 @@ impl World {
         }));
     }
 
-    /// Crashes a node's process. Unsynced data may be lost. With `hold`, the node stays down until it is started.
+    /// Crashes a node's process. Unsynced data may be lost. With `hold`, the node stays down until
+    /// it is started.
     pub fn crash(&self, name: &str, hold: bool) {
         let mut nodes = self.nodes.lock();
-        let Some(node) = nodes.get_mut(name) else { return };
+        let Some(node) = nodes.get_mut(name) else {
+            return;
+        };
         node.held = hold;
-        let Some(process) = node.process.take() else { return };
+        let Some(process) = node.process.take() else {
+            return;
+        };
         process.kill();
         self.network.detach(name);
         let unsynced = node.machine.disk.unsynced_writes();
         let kept = dice::below(unsynced as u64 + 1) as usize;
         node.machine.disk.crash(kept);
-        self.trace.line(format!("{name} crashes, {kept} of {unsynced} unsynced writes survive"));
+        self.trace.line(format!(
+            "{name} crashes, {kept} of {unsynced} unsynced writes survive"
+        ));
     }
 
     /// Ends a node's process as SIGTERM does; it stays down until it is started.
     pub async fn stop(&self, name: &str) {
         let running = {
             let mut nodes = self.nodes.lock();
-            let Some(node) = nodes.get_mut(name) else { return };
+            let Some(node) = nodes.get_mut(name) else {
+                return;
+            };
             node.held = true;
             node.process.clone()
         };
-        let (Some(process), Some(servers)) = (running, self.network.servers(name)) else { return };
+        let (Some(process), Some(servers)) = (running, self.network.servers(name)) else {
+            return;
+        };
         self.trace.line(format!("{name} is told to stop"));
         let closing = process.start(async move { servers.close().await });
         if seam::timeout(STOP_PATIENCE, closing).await.is_err() {
-            self.trace.line(format!("{name} does not stop in time and is killed"));
+            self.trace
+                .line(format!("{name} does not stop in time and is killed"));
         }
         self.crash(name, true);
     }
@@ -206,7 +252,9 @@ impl World {
     /// Sets by how many nanoseconds a node's wall clock is wrong.
     pub fn set_clock_error(&self, name: &str, nanos: i64) {
         let mut nodes = self.nodes.lock();
-        let Some(node) = nodes.get_mut(name) else { return };
+        let Some(node) = nodes.get_mut(name) else {
+            return;
+        };
         node.clock_error = nanos;
         if let Some(process) = &node.process {
             process.set_clock_error(nanos);

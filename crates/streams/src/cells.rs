@@ -7,9 +7,11 @@ use arrow_array::types::{Int32Type, TimestampNanosecondType};
 use arrow_array::{Array, Int32Array, StringArray, TimestampNanosecondArray};
 use foldhash::HashMap;
 
-/// When rows are grouped, up to this many combinations of values are tracked in an array. More need a hash map.
+/// When rows are grouped, up to this many combinations of values are tracked in an array. More need
+/// a hash map.
 const DENSE: u64 = 1 << 17;
-/// With up to this many groups of rows, one vectorized pass per group is faster than one lookup per row.
+/// With up to this many groups of rows, one vectorized pass per group is faster than one lookup per
+/// row.
 pub(crate) const FEW: usize = 6;
 
 /// A column whose values are read as label values. Null and the number 0 become the empty string.
@@ -31,12 +33,17 @@ fn is_valid(array: &impl Array, row: usize) -> bool {
 impl<'a> Cells<'a> {
     pub fn new(array: &'a dyn Array) -> Self {
         let dictionary = array.as_dictionary_opt::<Int32Type>();
-        let dictionary = dictionary.and_then(|d| Some(Cells::Dictionary(d.keys(), d.values().as_string_opt()?)));
+        let dictionary =
+            dictionary.and_then(|d| Some(Cells::Dictionary(d.keys(), d.values().as_string_opt()?)));
         let cells = dictionary
             .or(array.as_string_opt().map(Cells::Texts))
             .or(array.as_primitive_opt().map(Cells::Numbers))
-            .or(array.as_primitive_opt::<TimestampNanosecondType>().map(Cells::Times));
-        cells.filter(|_| array.null_count() < array.len()).unwrap_or(Cells::Empty)
+            .or(array
+                .as_primitive_opt::<TimestampNanosecondType>()
+                .map(Cells::Times));
+        cells
+            .filter(|_| array.null_count() < array.len())
+            .unwrap_or(Cells::Empty)
     }
 
     /// Returns a row's value in a string column.
@@ -44,7 +51,9 @@ impl<'a> Cells<'a> {
     pub fn text(self, row: usize) -> &'a str {
         match self {
             Cells::Texts(texts) if is_valid(texts, row) => texts.value(row),
-            Cells::Dictionary(keys, texts) if is_valid(keys, row) => texts.value(keys.value(row) as usize),
+            Cells::Dictionary(keys, texts) if is_valid(keys, row) => {
+                texts.value(keys.value(row) as usize)
+            }
             _ => "",
         }
     }
@@ -81,7 +90,10 @@ pub struct Classes {
 impl Classes {
     /// Groups rows by these columns.
     pub(crate) fn new<'a>(rows: usize, columns: impl Iterator<Item = Cells<'a>>) -> Self {
-        let mut classes = Classes { of_row: vec![0; rows], first_rows: vec![0; rows.min(1)] };
+        let mut classes = Classes {
+            of_row: vec![0; rows],
+            first_rows: vec![0; rows.min(1)],
+        };
         for cells in columns {
             match cells {
                 _ if classes.first_rows.len() == rows => break,
@@ -94,7 +106,9 @@ impl Classes {
                     let codes = Vec::from_iter(keys.iter().map(|key| key.map_or(0, |key| key + 1)));
                     classes.split_by_codes(&codes, texts.len() + 1);
                 }
-                Cells::Numbers(numbers) if numbers.values().iter().fold(0, |all, n| all | *n as u32) < 32 => {
+                Cells::Numbers(numbers)
+                    if numbers.values().iter().fold(0, |all, n| all | *n as u32) < 32 =>
+                {
                     classes.split_by_codes(numbers.values(), 32);
                 }
                 Cells::Texts(_) => classes.split_by(|row| cells.text(row)),
@@ -106,7 +120,10 @@ impl Classes {
 
     /// Puts each row into a group of its own.
     pub fn apart(rows: usize) -> Self {
-        Classes { of_row: (0..rows as u32).collect(), first_rows: (0..rows).collect() }
+        Classes {
+            of_row: (0..rows as u32).collect(),
+            first_rows: (0..rows).collect(),
+        }
     }
 
     /// Splits the groups of rows by one more column, whose values are integers in `0..count`.
@@ -117,18 +134,29 @@ impl Classes {
         if codes[1..] == codes[..codes.len() - 1] {
             return;
         }
-        // Two common cases need no lookup table. If there is only one group and every possible value occurs, the values
-        // become the group numbers. If the column is constant within each group, nothing changes.
+        // Two common cases need no lookup table. If there is only one group and every possible
+        // value occurs, the values become the group numbers. If the column is constant within each
+        // group, nothing changes.
         if let (1, ..=FEW) = (self.first_rows.len(), count)
-            && let Some(first_rows) = (0..count as i32).map(|code| codes.iter().position(|own| *own == code)).collect()
+            && let Some(first_rows) = (0..count as i32)
+                .map(|code| codes.iter().position(|own| *own == code))
+                .collect()
         {
-            self.of_row.iter_mut().zip(codes).for_each(|(class, code)| *class = *code as u32);
+            self.of_row
+                .iter_mut()
+                .zip(codes)
+                .for_each(|(class, code)| *class = *code as u32);
             self.first_rows = first_rows;
             return;
         }
         let has_one_code = |(class, first): (u32, &usize)| {
             let code = codes[*first];
-            self.of_row.iter().zip(codes).fold(true, |all, (own, other)| all & ((*own != class) | (*other == code)))
+            self.of_row
+                .iter()
+                .zip(codes)
+                .fold(true, |all, (own, other)| {
+                    all & ((*own != class) | (*other == code))
+                })
         };
         if self.first_rows.len() <= FEW && (0..).zip(&self.first_rows).all(has_one_code) {
             return;

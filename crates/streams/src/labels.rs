@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 use crate::cells::Cells;
 use crate::{BODY, RESOURCE, Table};
 
-/// The fields of a log record that become structured metadata, as pairs of label name and column name.
+/// The fields of a log record that become structured metadata, as pairs of label name and column
+/// name.
 pub(crate) const FIELDS: [(&str, &str); 10] = [
     ("trace_id", "trace_id"),
     ("span_id", "span_id"),
@@ -22,7 +23,8 @@ pub(crate) const FIELDS: [(&str, &str); 10] = [
     ("detected_level", "detected_level"),
 ];
 
-/// The fields that show that a log record came through OTLP. Records from Loki's push API have neither.
+/// The fields that show that a log record came through OTLP. Records from Loki's push API have
+/// neither.
 pub(crate) const OTLP_FIELDS: [&str; 2] = ["observed_timestamp", "scope_name"];
 
 /// Returns the label name of an attribute.
@@ -38,7 +40,8 @@ enum Source {
     Object {
         of_resource: bool,
     },
-    /// A field of the log record, such as its trace id. It is ignored if an attribute has the same name.
+    /// A field of the log record, such as its trace id. It is ignored if an attribute has the same
+    /// name.
     Field(&'static str),
 }
 
@@ -49,22 +52,37 @@ pub(crate) struct LabelReader<'a> {
 }
 
 fn category(of_resource: bool, key: &str) -> Category {
-    if of_resource && is_stream_label(key) { Category::Stream } else { Category::Metadata }
+    if of_resource && is_stream_label(key) {
+        Category::Stream
+    } else {
+        Category::Metadata
+    }
 }
 
 impl<'a> LabelReader<'a> {
     pub fn new(table: &'a Table, columns: &[Column]) -> Self {
         let source = |column: &Column| match column {
-            Column::Attribute { scope, key, .. } => {
-                Source::Attribute(name_of(key), category(*scope == AttributeScope::Resource, key))
+            Column::Attribute { scope, key, .. } => Source::Attribute(
+                name_of(key),
+                category(*scope == AttributeScope::Resource, key),
+            ),
+            Column::Base(name @ "service_name") => {
+                Source::Attribute((*name).into(), Category::Stream)
             }
-            Column::Base(name @ "service_name") => Source::Attribute((*name).into(), Category::Stream),
             _ => match FIELDS.iter().find(|(_, own)| Column::Base(own) == *column) {
                 Some((name, _)) => Source::Field(name),
-                None => Source::Object { of_resource: *column == RESOURCE },
+                None => Source::Object {
+                    of_resource: *column == RESOURCE,
+                },
             },
         };
-        LabelReader { sources: columns.iter().map(|c| (source(c), table.cells(c))).collect(), name: String::new() }
+        LabelReader {
+            sources: columns
+                .iter()
+                .map(|c| (source(c), table.cells(c)))
+                .collect(),
+            name: String::new(),
+        }
     }
 
     /// Clears `labels`, and fills it with the labels of a row.
@@ -78,7 +96,15 @@ impl<'a> LabelReader<'a> {
                 (Source::Field(name), _) if labels.find(name).is_some() => {}
                 (Source::Field(name), value) => {
                     let is_hidden = name.starts_with("severity_") && self.looks_pushed(row);
-                    labels.add(name, value, if is_hidden { Category::Hidden } else { Category::Metadata });
+                    labels.add(
+                        name,
+                        value,
+                        if is_hidden {
+                            Category::Hidden
+                        } else {
+                            Category::Metadata
+                        },
+                    );
                 }
                 (Source::Object { of_resource }, object) => {
                     let _written_by_us = json::members(object, &mut |key, raw| {
@@ -87,7 +113,10 @@ impl<'a> LabelReader<'a> {
                                 labels.add(name, &json::text(raw), category(*of_resource, key));
                             }
                         };
-                        match ["{\"bytesValue\":", "{\"doubleValue\":"].iter().any(|marker| raw.starts_with(marker)) {
+                        match ["{\"bytesValue\":", "{\"doubleValue\":"]
+                            .iter()
+                            .any(|marker| raw.starts_with(marker))
+                        {
                             true => add(&name_of(key), raw),
                             false => json::flatten(&mut self.name, key, raw, &mut add),
                         }
@@ -97,19 +126,27 @@ impl<'a> LabelReader<'a> {
         }
     }
 
-    /// Returns whether a row seems to come from Loki's push API, because it has no observed time and no scope name. The
-    /// severity of such a row was inferred by Bonghwa, not set by the sender.
+    /// Returns whether a row seems to come from Loki's push API, because it has no observed time
+    /// and no scope name. The severity of such a row was inferred by Bonghwa, not set by the
+    /// sender.
     fn looks_pushed(&self, row: usize) -> bool {
-        let mut signs =
-            self.sources.iter().filter(|(s, _)| matches!(s, Source::Field(name) if OTLP_FIELDS.contains(name)));
+        let mut signs = self
+            .sources
+            .iter()
+            .filter(|(s, _)| matches!(s, Source::Field(name) if OTLP_FIELDS.contains(name)));
         signs.all(|(_, cells)| cells.get(row, &mut itoa::Buffer::new()).is_empty())
     }
 }
 
 /// Rebuilds the JSON line in which the Collector's `loki` exporter sent a record.
 pub(crate) fn envelope(table: &Table, row: usize) -> String {
-    let text = |name| Some(table.cells(&Column::Base(name)).text(row)).filter(|text| !text.is_empty());
-    let object = |name| serde_json::from_str::<Value>(text(name)?).ok().filter(Value::is_object);
+    let text =
+        |name| Some(table.cells(&Column::Base(name)).text(row)).filter(|text| !text.is_empty());
+    let object = |name| {
+        serde_json::from_str::<Value>(text(name)?)
+            .ok()
+            .filter(Value::is_object)
+    };
     let body = object("body").filter(|_| text("body_type") != Some("string"));
     let envelope = json!({
         "body": body.unwrap_or_else(|| table.cells(&BODY).text(row).into()),

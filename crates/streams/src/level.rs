@@ -1,4 +1,5 @@
-//! Computes the label `detected_level`. It tries a log record's attributes first, then its severity, then its body.
+//! Computes the label `detected_level`. It tries a log record's attributes first, then its
+//! severity, then its body.
 
 use std::sync::Arc;
 
@@ -10,15 +11,22 @@ use crate::cells::FEW;
 use crate::labels::LabelReader;
 use crate::{BODY, Keys, LEVEL, Table};
 
-/// The names of the log levels. Each level from `trace` to `fatal` covers four OpenTelemetry severity numbers.
-const LEVELS: [&str; 8] = ["unknown", "trace", "debug", "info", "warn", "error", "fatal", "critical"];
+/// The names of the log levels. Each level from `trace` to `fatal` covers four OpenTelemetry
+/// severity numbers.
+const LEVELS: [&str; 8] = [
+    "unknown", "trace", "debug", "info", "warn", "error", "fatal", "critical",
+];
 const UNKNOWN: i32 = 0;
 const CRITICAL: i32 = 7;
 
 /// If a label with this name can hold the log level, returns its priority. The lowest number wins.
 pub(crate) fn level_key(label: &str) -> Option<usize> {
     let spelled = label.bytes().map(|byte| byte.to_ascii_lowercase());
-    level::KEYS.iter().position(|key| key.bytes().map(|b| if b == b'.' { b'_' } else { b }).eq(spelled.clone()))
+    level::KEYS.iter().position(|key| {
+        key.bytes()
+            .map(|b| if b == b'.' { b'_' } else { b })
+            .eq(spelled.clone())
+    })
 }
 
 fn code(level: Option<Level>) -> i32 {
@@ -30,14 +38,18 @@ fn code(level: Option<Level>) -> i32 {
 }
 
 fn in_labels(labels: &LabelSet) -> Option<Level> {
-    let named =
-        labels.iter().filter_map(|(name, value, from)| Some(((from as u8, level_key(name)?), level::named(value)?)));
-    named.min().map(|(_, level)| level).or_else(|| Some((String::new(), labels.get("severity_number").parse().ok()?)))
+    let named = labels.iter().filter_map(|(name, value, from)| {
+        Some(((from as u8, level_key(name)?), level::named(value)?))
+    });
+    named
+        .min()
+        .map(|(_, level)| level)
+        .or_else(|| Some((String::new(), labels.get("severity_number").parse().ok()?)))
 }
 
 impl Table {
-    /// Computes each row's log level, and adds the column [`LEVEL`]. Returns false if the log bodies must be loaded
-    /// first.
+    /// Computes each row's log level, and adds the column [`LEVEL`]. Returns false if the log
+    /// bodies must be loaded first.
     pub fn add_levels(&mut self, keys: &Keys) -> bool {
         let (columns, mut labels) = (keys.level_columns(), LabelSet::default());
         let (classes, mut reader) = (self.classes(&columns), LabelReader::new(self, &columns));
@@ -59,7 +71,8 @@ impl Table {
             }
             values = LEVELS.into();
         }
-        let levels = DictionaryArray::new(Int32Array::from(keys), Arc::new(StringArray::from(values)));
+        let levels =
+            DictionaryArray::new(Int32Array::from(keys), Arc::new(StringArray::from(values)));
         self.columns.push((LEVEL, Arc::new(levels)));
         true
     }

@@ -1,7 +1,9 @@
-//! Presents stored log records as Loki's streams, and runs LogQL on their columns. It reads nothing itself.
+//! Presents stored log records as Loki's streams, and runs LogQL on their columns. It reads nothing
+//! itself.
 //!
-//! [`Keys`] maps label names to columns. A [`Search`] is the plan of a log query: a predicate for pruning, and filters
-//! that each drop rows from a [`Table`]. The caller loads each filter's columns only for the rows that are left.
+//! [`Keys`] maps label names to columns. A [`Search`] is the plan of a log query: a predicate for
+//! pruning, and filters that each drop rows from a [`Table`]. The caller loads each filter's
+//! columns only for the rows that are left.
 
 mod cells;
 mod delete;

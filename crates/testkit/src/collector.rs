@@ -35,23 +35,47 @@ pub struct Collector {
 impl Collector {
     /// Starts a collector that sends onward to `server`, and waits until it listens.
     pub async fn start(server: &Server, onward: Onward) -> Result<Self> {
-        Self::sending_to(&if onward == Onward::Grpc { server.otlp_grpc() } else { server.otlp_http() }, onward).await
+        Self::sending_to(
+            &if onward == Onward::Grpc {
+                server.otlp_grpc()
+            } else {
+                server.otlp_http()
+            },
+            onward,
+        )
+        .await
     }
 
     /// Starts a collector that exports to the given endpoint.
     pub async fn sending_to(endpoint: &str, onward: Onward) -> Result<Self> {
-        let dir = tempfile::Builder::new().prefix("bonghwa-collector-").tempdir()?;
+        let dir = tempfile::Builder::new()
+            .prefix("bonghwa-collector-")
+            .tempdir()?;
         let (grpc, http) = (ports::free()?, ports::free()?);
         let config: PathBuf = dir.path().join("config.yaml");
         std::fs::write(&config, configuration(endpoint, onward, grpc, http))?;
-        let mut process = Process { child: None, log: dir.path().join("collector.log") };
+        let mut process = Process {
+            child: None,
+            log: dir.path().join("collector.log"),
+        };
         process.spawn(&CommandLine {
             program: tools::collector()?,
-            args: vec!["--config".into(), format!("file:{}", config.display()).into()],
+            args: vec![
+                "--config".into(),
+                format!("file:{}", config.display()).into(),
+            ],
             env: vec![],
         })?;
-        let mut collector = Collector { process, _dir: dir, grpc, http };
-        collector.listening().await.with_context(|| collector.process.log_tail())?;
+        let mut collector = Collector {
+            process,
+            _dir: dir,
+            grpc,
+            http,
+        };
+        collector
+            .listening()
+            .await
+            .with_context(|| collector.process.log_tail())?;
         Ok(collector)
     }
 
@@ -86,7 +110,11 @@ impl Collector {
     /// Stops the collector, which first delivers its queued data.
     pub async fn stop(mut self) -> Result<()> {
         let status = self.process.terminate(STOP).await?;
-        ensure!(status.success(), "the collector ended with {status}\n{}", self.process.log_tail());
+        ensure!(
+            status.success(),
+            "the collector ended with {status}\n{}",
+            self.process.log_tail()
+        );
         Ok(())
     }
 }
@@ -106,7 +134,11 @@ fn configuration(endpoint: &str, onward: Onward, grpc: u16, http: u16) -> String
     };
     // By default, the collector stops retrying after five minutes.
     let retry = "retry_on_failure: { max_interval: 5s, max_elapsed_time: 0s }";
-    let name = if onward == Onward::Grpc { "otlp_grpc" } else { "otlp_http" };
+    let name = if onward == Onward::Grpc {
+        "otlp_grpc"
+    } else {
+        "otlp_http"
+    };
     let pipeline = format!("{{ receivers: [otlp], processors: [batch], exporters: [{name}] }}");
     format!(
         "receivers:

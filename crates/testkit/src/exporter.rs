@@ -26,36 +26,57 @@ pub struct Exporter {
 impl Exporter {
     /// Starts a node_exporter.
     pub async fn start() -> Result<Self> {
-        let collectors = COLLECTORS.iter().map(|name| format!("--collector.{name}").into());
+        let collectors = COLLECTORS
+            .iter()
+            .map(|name| format!("--collector.{name}").into());
         let program = tools::node_exporter()?;
         Self::run(program, |port| {
-            let own = [format!("--web.listen-address=127.0.0.1:{port}"), "--collector.disable-defaults".into()];
+            let own = [
+                format!("--web.listen-address=127.0.0.1:{port}"),
+                "--collector.disable-defaults".into(),
+            ];
             own.into_iter().map(Into::into).chain(collectors).collect()
         })
         .await
     }
 
-    /// Starts a service with the OpenTelemetry SDK (`tests/python/shop.py`). It also pushes its metrics to this
-    /// OTLP/HTTP URL once a second, as the given instance of the service `pushed`.
+    /// Starts a service with the OpenTelemetry SDK (`tests/python/shop.py`). It also pushes its
+    /// metrics to this OTLP/HTTP URL once a second, as the given instance of the service `pushed`.
     pub async fn shop(otlp: &str, instance: &str) -> Result<Self> {
         let script = tools::tests_dir().join("python/shop.py");
         Self::run(tools::python()?, |port| {
             let port = port.to_string();
             let own = ["--otlp", otlp, "--listen", &port, "--instance", instance];
-            std::iter::once(script.into()).chain(own.into_iter().map(Into::into)).collect()
+            std::iter::once(script.into())
+                .chain(own.into_iter().map(Into::into))
+                .collect()
         })
         .await
     }
 
     /// Runs a program with arguments for a port, and waits until it answers there.
     async fn run(program: PathBuf, args: impl FnOnce(u16) -> Vec<OsString>) -> Result<Self> {
-        let dir = tempfile::Builder::new().prefix("bonghwa-exporter-").tempdir()?;
+        let dir = tempfile::Builder::new()
+            .prefix("bonghwa-exporter-")
+            .tempdir()?;
         let port = ports::free()?;
-        let process = Process { child: None, log: dir.path().join("exporter.log") };
+        let process = Process {
+            child: None,
+            log: dir.path().join("exporter.log"),
+        };
         // Python would leave its byte code in the source tree.
         let env = vec![("PYTHONDONTWRITEBYTECODE".to_owned(), "1".to_owned())];
-        let command = CommandLine { program, args: args(port), env };
-        let mut exporter = Exporter { process, _dir: dir, address: format!("127.0.0.1:{port}"), command };
+        let command = CommandLine {
+            program,
+            args: args(port),
+            env,
+        };
+        let mut exporter = Exporter {
+            process,
+            _dir: dir,
+            address: format!("127.0.0.1:{port}"),
+            command,
+        };
         exporter.restart().await?;
         Ok(exporter)
     }
@@ -63,7 +84,10 @@ impl Exporter {
     /// Restarts the exporter at the same address.
     pub async fn restart(&mut self) -> Result<()> {
         self.process.spawn(&self.command)?;
-        let http = reqwest::Client::builder().no_proxy().timeout(START).build()?;
+        let http = reqwest::Client::builder()
+            .no_proxy()
+            .timeout(START)
+            .build()?;
         let url = format!("http://{}/metrics", self.address);
         wait::until("the exporter answers", START, || {
             let asked = http.get(&url).send();

@@ -34,8 +34,15 @@ pub enum Fault {
 pub const SLOW: Duration = Duration::from_secs(2);
 
 impl Fault {
-    const ALL: [Fault; 7] =
-        [Fault::Error, Fault::SlowDown, Fault::Hang, Fault::Torn, Fault::LostAnswer, Fault::Slow, Fault::Garbled];
+    const ALL: [Fault; 7] = [
+        Fault::Error,
+        Fault::SlowDown,
+        Fault::Hang,
+        Fault::Torn,
+        Fault::LostAnswer,
+        Fault::Slow,
+        Fault::Garbled,
+    ];
 }
 
 /// The probability of each fault, from 0 to 1. Their sum is at most 1.
@@ -64,22 +71,42 @@ pub struct FaultMix {
 impl FaultMix {
     /// Returns a mix of faults with which two of three requests fail.
     pub fn storm() -> Self {
-        FaultMix { error: 0.15, slow_down: 0.1, hang: 0.07, torn: 0.2, lost_answer: 0.15, ..Default::default() }
+        FaultMix {
+            error: 0.15,
+            slow_down: 0.1,
+            hang: 0.07,
+            torn: 0.2,
+            lost_answer: 0.15,
+            ..Default::default()
+        }
     }
 
     /// Returns a mix of faults with which a few percent of requests fail. No request hangs.
     pub fn weather() -> Self {
-        FaultMix { error: 0.03, slow_down: 0.02, torn: 0.03, lost_answer: 0.02, slow: 0.03, ..Default::default() }
+        FaultMix {
+            error: 0.03,
+            slow_down: 0.02,
+            torn: 0.03,
+            lost_answer: 0.02,
+            slow: 0.03,
+            ..Default::default()
+        }
     }
 
     /// Returns settings with which every request fails.
     pub fn outage() -> Self {
-        FaultMix { error: 1.0, ..Default::default() }
+        FaultMix {
+            error: 1.0,
+            ..Default::default()
+        }
     }
 
     /// Returns settings with which every request succeeds after a delay.
     pub fn slow(delay: Duration) -> Self {
-        FaultMix { delay, ..Default::default() }
+        FaultMix {
+            delay,
+            ..Default::default()
+        }
     }
 
     fn chance(&self, fault: Fault) -> f64 {
@@ -130,7 +157,11 @@ impl Faults {
     /// Chooses the delay and a random fault for the next request.
     pub(crate) fn draw(&self, upload: bool) -> (Duration, Option<Fault>) {
         let mix = *self.mix.borrow();
-        let mut at: f64 = self.rng.lock().unwrap_or_else(PoisonError::into_inner).random();
+        let mut at: f64 = self
+            .rng
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .random();
         let fault = Fault::ALL.into_iter().find(|fault| {
             at -= mix.chance(*fault);
             at < 0.0
@@ -143,7 +174,10 @@ impl Faults {
 
     /// Draws a number below `bound`.
     pub(crate) fn below(&self, bound: usize) -> usize {
-        self.rng.lock().unwrap_or_else(PoisonError::into_inner).random_range(0..bound.max(1))
+        self.rng
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .random_range(0..bound.max(1))
     }
 
     /// Returns when the faults change.

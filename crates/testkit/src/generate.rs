@@ -1,5 +1,5 @@
-//! Seeded telemetry. Every record has a unique id and few other properties, so a test can compute the expected query
-//! results.
+//! Seeded telemetry. Every record has a unique id and few other properties, so a test can compute
+//! the expected query results.
 
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
@@ -8,8 +8,9 @@ use opentelemetry_proto::tonic::common::v1::{AnyValue, InstrumentationScope, Key
 use opentelemetry_proto::tonic::logs::v1::{LogRecord, ResourceLogs, ScopeLogs};
 use opentelemetry_proto::tonic::metrics::v1::exponential_histogram_data_point::Buckets;
 use opentelemetry_proto::tonic::metrics::v1::{
-    ExponentialHistogram, ExponentialHistogramDataPoint, Gauge, Histogram, HistogramDataPoint, Metric, NumberDataPoint,
-    ResourceMetrics, ScopeMetrics, Sum, Summary, SummaryDataPoint, metric::Data, number_data_point::Value,
+    ExponentialHistogram, ExponentialHistogramDataPoint, Gauge, Histogram, HistogramDataPoint,
+    Metric, NumberDataPoint, ResourceMetrics, ScopeMetrics, Sum, Summary, SummaryDataPoint,
+    metric::Data, number_data_point::Value,
 };
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status, span};
@@ -52,7 +53,8 @@ impl Signal {
         }
     }
 
-    /// Returns a SQL condition that selects only sent rows. It excludes the heartbeats that the server adds to metrics.
+    /// Returns a SQL condition that selects only sent rows. It excludes the heartbeats that the
+    /// server adds to metrics.
     pub fn sent(self) -> &'static str {
         match self {
             Signal::Logs | Signal::Traces => "true",
@@ -77,7 +79,8 @@ pub const ROUTES: [&str; 5] = ["/", "/cart", "/cart/{id}", "/checkout", "/produc
 /// The values of one generated record. Tests use them to compute the expected query results.
 #[derive(Clone, Debug)]
 pub struct Record {
-    /// Unique in the run. It is sent as the string attribute `record.id`. For a metric point, it is the value or sum.
+    /// Unique in the run. It is sent as the string attribute `record.id`. For a metric point, it is
+    /// the value or sum.
     pub id: u64,
     /// The record's time, in Unix nanoseconds.
     pub time: u64,
@@ -111,7 +114,11 @@ pub struct Generator {
 impl Generator {
     /// Ids start at `worker` * 2^32, times at `base_time` (Unix nanoseconds).
     pub fn new(seed: u64, worker: u64, base_time: u64) -> Self {
-        Generator { rng: seed::rng(seed, worker), next: worker << 32, base_time }
+        Generator {
+            rng: seed::rng(seed, worker),
+            next: worker << 32,
+            base_time,
+        }
     }
 
     /// Returns the current time as a `base_time`.
@@ -133,7 +140,11 @@ impl Generator {
             Signal::Metrics => metrics(&records).encode_to_vec(),
             Signal::Traces => self.traces(&records).encode_to_vec(),
         };
-        Batch { signal, records, body }
+        Batch {
+            signal,
+            records,
+            body,
+        }
     }
 
     fn record(&mut self) -> Record {
@@ -170,7 +181,10 @@ impl Generator {
             observed_time_unix_nano: record.time + 1,
             severity_number: if record.error { 17 } else { 9 },
             severity_text: if record.error { "ERROR" } else { "INFO" }.into(),
-            body: Some(text(format!("request {} for {} took {} us", record.id, ROUTES[record.route], record.amount))),
+            body: Some(text(format!(
+                "request {} for {} took {} us",
+                record.id, ROUTES[record.route], record.amount
+            ))),
             attributes: attributes(record),
             trace_id: self.rng.random::<[u8; 16]>().to_vec(),
             span_id: self.rng.random::<[u8; 8]>().to_vec(),
@@ -186,7 +200,10 @@ impl Generator {
                 resource: Some(resource(service)),
                 scope_spans: vec![ScopeSpans {
                     scope: Some(scope()),
-                    spans: records.into_iter().map(|r| self.span(r, trace, root)).collect(),
+                    spans: records
+                        .into_iter()
+                        .map(|r| self.span(r, trace, root))
+                        .collect(),
                     ..Default::default()
                 }],
                 ..Default::default()
@@ -212,7 +229,10 @@ impl Generator {
             end_time_unix_nano: record.time + record.amount as u64 * 1_000,
             attributes: attributes(record),
             events: if record.error { vec![event] } else { vec![] },
-            status: Some(Status { code: if record.error { 2 } else { 0 }, ..Default::default() }),
+            status: Some(Status {
+                code: if record.error { 2 } else { 0 },
+                ..Default::default()
+            }),
             ..Default::default()
         }
     }
@@ -220,7 +240,13 @@ impl Generator {
 
 /// Returns the metric name for a record. Records rotate through all five metric types.
 pub fn metric_name(record: &Record) -> &'static str {
-    ["queue.length", "requests", "latency", "payload.size", "rpc.time"][(record.id % 5) as usize]
+    [
+        "queue.length",
+        "requests",
+        "latency",
+        "payload.size",
+        "rpc.time",
+    ][(record.id % 5) as usize]
 }
 
 fn metrics(records: &[Record]) -> ExportMetricsServiceRequest {
@@ -251,7 +277,9 @@ fn metric(record: &Record) -> Metric {
         ..Default::default()
     };
     let data = match record.id % 5 {
-        0 => Data::Gauge(Gauge { data_points: vec![number(Value::AsDouble(sum))] }),
+        0 => Data::Gauge(Gauge {
+            data_points: vec![number(Value::AsDouble(sum))],
+        }),
         1 => Data::Sum(Sum {
             data_points: vec![number(Value::AsInt(record.id as i64))],
             aggregation_temporality: 2,
@@ -279,7 +307,10 @@ fn metric(record: &Record) -> Metric {
                 sum: Some(sum),
                 scale: 3,
                 zero_count: 1,
-                positive: Some(Buckets { offset: -1, bucket_counts: vec![1, 2] }),
+                positive: Some(Buckets {
+                    offset: -1,
+                    bucket_counts: vec![1, 2],
+                }),
                 ..Default::default()
             }],
             aggregation_temporality: 2,
@@ -295,12 +326,25 @@ fn metric(record: &Record) -> Metric {
             }],
         }),
     };
-    Metric { name: metric_name(record).into(), unit: "1".into(), data: Some(data), ..Default::default() }
+    Metric {
+        name: metric_name(record).into(),
+        unit: "1".into(),
+        data: Some(data),
+        ..Default::default()
+    }
 }
 
 fn by_service(records: &[Record]) -> impl Iterator<Item = (usize, Vec<&Record>)> {
     (0..SERVICES.len())
-        .map(move |service| (service, records.iter().filter(|r| r.service == service).collect::<Vec<_>>()))
+        .map(move |service| {
+            (
+                service,
+                records
+                    .iter()
+                    .filter(|r| r.service == service)
+                    .collect::<Vec<_>>(),
+            )
+        })
         .filter(|(_, records)| !records.is_empty())
 }
 
@@ -324,12 +368,20 @@ fn resource(service: usize) -> Resource {
 }
 
 fn scope() -> InstrumentationScope {
-    InstrumentationScope { name: "testkit".into(), version: "1".into(), ..Default::default() }
+    InstrumentationScope {
+        name: "testkit".into(),
+        version: "1".into(),
+        ..Default::default()
+    }
 }
 
 /// Builds an OTLP attribute.
 pub fn attribute(key: &str, value: AnyValue) -> KeyValue {
-    KeyValue { key: key.into(), value: Some(value), ..Default::default() }
+    KeyValue {
+        key: key.into(),
+        value: Some(value),
+        ..Default::default()
+    }
 }
 
 /// Builds an OTLP string value.

@@ -17,8 +17,20 @@ pub struct Outcome {
 }
 
 /// Calls `path` at `address` (HOST:PORT) with one message.
-pub async fn call(address: &str, path: &str, headers: &[(&str, &str)], message: &[u8]) -> Result<Outcome> {
-    call_over(TcpStream::connect(address).await?, address, path, headers, message).await
+pub async fn call(
+    address: &str,
+    path: &str,
+    headers: &[(&str, &str)],
+    message: &[u8],
+) -> Result<Outcome> {
+    call_over(
+        TcpStream::connect(address).await?,
+        address,
+        path,
+        headers,
+        message,
+    )
+    .await
 }
 
 /// Calls `path` over a connection to `address`, which may use TLS.
@@ -39,16 +51,33 @@ pub async fn call_over(
     let request = http::Request::post(format!("http://{address}{path}"))
         .header("content-type", "application/grpc")
         .header("te", "trailers");
-    let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
-    let answer = sender.send_request(request.body(Full::<Bytes>::from(framed.freeze()))?).await?;
-    ensure!(answer.status() == 200, "{path} answers {} where gRPC has 200", answer.status());
+    let request = headers.iter().fold(request, |request, (name, value)| {
+        request.header(*name, *value)
+    });
+    let answer = sender
+        .send_request(request.body(Full::<Bytes>::from(framed.freeze()))?)
+        .await?;
+    ensure!(
+        answer.status() == 200,
+        "{path} answers {} where gRPC has 200",
+        answer.status()
+    );
     let (head, body) = answer.into_parts();
-    let trailers = body.collect().await?.trailers().cloned().unwrap_or_default();
+    let trailers = body
+        .collect()
+        .await?
+        .trailers()
+        .cloned()
+        .unwrap_or_default();
     connection.abort();
     let text = |name: &str| {
         let value = trailers.get(name).or(head.headers.get(name));
         value.map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned())
     };
-    let status = text("grpc-status").with_context(|| format!("{path} answers without grpc-status"))?;
-    Ok(Outcome { status: status.parse()?, message: text("grpc-message").unwrap_or_default() })
+    let status =
+        text("grpc-status").with_context(|| format!("{path} answers without grpc-status"))?;
+    Ok(Outcome {
+        status: status.parse()?,
+        message: text("grpc-message").unwrap_or_default(),
+    })
 }

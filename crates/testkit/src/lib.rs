@@ -1,10 +1,10 @@
-//! Helpers for the end-to-end tests: servers and nodes of clusters that can be killed, an S3 server that can fail,
-//! seeded telemetry, and an oracle that knows what was acked.
+//! Helpers for the end-to-end tests: servers and nodes of clusters that can be killed, an S3 server
+//! that can fail, seeded telemetry, and an oracle that knows what was acked.
 //!
 //! Everything runs on loopback, in temporary directories, and ends with the test.
 
-// A lint forbids direct use of the clock, randomness and spawn in the product. Tests are exempt, and take their
-// randomness from a printed seed.
+// A lint forbids direct use of the clock, randomness and spawn in the product. Tests are exempt,
+// and take their randomness from a printed seed.
 #![allow(clippy::disallowed_methods)]
 
 pub mod collector;

@@ -31,7 +31,13 @@ impl Load {
             for n in 0..WORKERS {
                 let worker = round * 16 + i as u64 * WORKERS + n + 1;
                 let generator = Generator::new(seed, worker, base_time);
-                workers.spawn(work(generator, signal, sender.clone(), oracle.clone(), end.subscribe()));
+                workers.spawn(work(
+                    generator,
+                    signal,
+                    sender.clone(),
+                    oracle.clone(),
+                    end.subscribe(),
+                ));
             }
         }
         Load { end, workers }
@@ -62,7 +68,8 @@ async fn work(
         oracle.sent(&batch);
         match sender.send(&batch).await {
             Outcome::Acked => oracle.acked(&batch),
-            // The batch was not acked, so nothing is promised. Pause, to avoid a busy loop against a dead server.
+            // The batch was not acked, so nothing is promised. Pause, to avoid a busy loop against
+            // a dead server.
             Outcome::Refused(reason) => {
                 oracle.refused(reason);
                 wait::moment(Duration::from_millis(5)).await;

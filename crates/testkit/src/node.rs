@@ -14,7 +14,8 @@ use crate::{Sender, ports, tools, wait};
 const START: Duration = Duration::from_secs(60);
 const STOP: Duration = Duration::from_secs(60);
 
-/// A node. It is killed on drop. If [`Node::stop`] was not called, it then prints the end of its log.
+/// A node. It is killed on drop. If [`Node::stop`] was not called, it then prints the end of its
+/// log.
 pub struct Node {
     // Declared first, so that the process is dropped before its directory.
     process: Process,
@@ -45,7 +46,9 @@ impl Node {
     pub fn new(name: &str, target: &str) -> Result<Self> {
         let dir = tempfile::Builder::new().prefix("bonghwa-test-").tempdir()?;
         let (http, grpc, otlp_http) = (ports::free()?, ports::free()?, ports::free()?);
-        let mut args: Vec<OsString> = ["serve", "--node-name", name, "--target", target].map(Into::into).to_vec();
+        let mut args: Vec<OsString> = ["serve", "--node-name", name, "--target", target]
+            .map(Into::into)
+            .to_vec();
         args.extend(["--data-dir".into(), dir.path().join("data").into()]);
         for (flag, port) in [
             ("--http-listen", http),
@@ -55,16 +58,37 @@ impl Node {
         ] {
             args.extend([flag.into(), format!("127.0.0.1:{port}").into()]);
         }
-        let client = reqwest::Client::builder().timeout(Duration::from_secs(60)).no_proxy().build()?;
-        let process = Process { child: None, log: dir.path().join("node.log") };
+        let client = reqwest::Client::builder()
+            .timeout(Duration::from_secs(60))
+            .no_proxy()
+            .build()?;
+        let process = Process {
+            child: None,
+            log: dir.path().join("node.log"),
+        };
         let program = tools::bonghwa()?;
-        Ok(Node { process, dir, name: name.to_owned(), program, args, http, grpc, otlp_http, client, stopped: false })
+        Ok(Node {
+            process,
+            dir,
+            name: name.to_owned(),
+            program,
+            args,
+            http,
+            grpc,
+            otlp_http,
+            client,
+            stopped: false,
+        })
     }
 
     /// Starts the process again on the same directory and ports.
     pub fn restart(&mut self) -> Result<()> {
         ensure!(self.process.child.is_none(), "{} still runs", self.name);
-        self.process.spawn(&CommandLine { program: self.program.clone(), args: self.args.clone(), env: vec![] })
+        self.process.spawn(&CommandLine {
+            program: self.program.clone(),
+            args: self.args.clone(),
+            env: vec![],
+        })
     }
 
     /// Waits until the node accepts requests.
@@ -94,9 +118,13 @@ impl Node {
     pub async fn says(&self, words: &[&str]) -> Result<String> {
         let what = format!("{} says {words:?}", self.name);
         wait::until(&what, START, || async {
-            let log = std::fs::read_to_string(&self.process.log).map_err(|error| error.to_string())?;
-            let line = log.lines().find(|line| words.iter().all(|word| line.contains(word)));
-            line.map(str::to_owned).ok_or_else(|| self.process.log_tail())
+            let log =
+                std::fs::read_to_string(&self.process.log).map_err(|error| error.to_string())?;
+            let line = log
+                .lines()
+                .find(|line| words.iter().all(|word| line.contains(word)));
+            line.map(str::to_owned)
+                .ok_or_else(|| self.process.log_tail())
         })
         .await
     }
@@ -109,7 +137,12 @@ impl Node {
     /// Sends SIGTERM, waits for the process to exit, and checks that it succeeded.
     pub async fn stop(&mut self) -> Result<()> {
         let status = self.process.terminate(STOP).await?;
-        ensure!(status.success(), "{} ended with {status}\n{}", self.name, self.process.log_tail());
+        ensure!(
+            status.success(),
+            "{} ended with {status}\n{}",
+            self.name,
+            self.process.log_tail()
+        );
         self.stopped = true;
         Ok(())
     }
@@ -150,7 +183,11 @@ impl Drop for Node {
         // Nothing more can be done about an error here.
         let _ = self.process.kill();
         if !self.stopped {
-            eprintln!("--- the log of {} ends with\n{}\n---", self.name, self.process.log_tail());
+            eprintln!(
+                "--- the log of {} ends with\n{}\n---",
+                self.name,
+                self.process.log_tail()
+            );
         }
     }
 }

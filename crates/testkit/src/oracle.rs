@@ -1,5 +1,5 @@
-//! The oracle tracks acks and checks the stored data. Every acked record must exist, no record may exist twice, and
-//! every record must have been sent.
+//! The oracle tracks acks and checks the stored data. Every acked record must exist, no record may
+//! exist twice, and every record must have been sent.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -15,7 +15,8 @@ struct Known {
     acked: HashSet<u64>,
 }
 
-/// The records are queried in this many parts, so that each query stays within its memory limit even on a fast machine.
+/// The records are queried in this many parts, so that each query stays within its memory limit
+/// even on a fast machine.
 const PARTS: u64 = 4;
 
 /// Tracks the sent and acked records of a test run.
@@ -29,18 +30,29 @@ impl Oracle {
     /// Records that a batch is about to be sent.
     pub fn sent(&self, batch: &Batch) {
         let ids = batch.records.iter().map(|r| r.id);
-        self.lock().entry(batch.signal).or_default().sent.extend(ids);
+        self.lock()
+            .entry(batch.signal)
+            .or_default()
+            .sent
+            .extend(ids);
     }
 
     /// Records that a batch was acked.
     pub fn acked(&self, batch: &Batch) {
         let ids = batch.records.iter().map(|r| r.id);
-        self.lock().entry(batch.signal).or_default().acked.extend(ids);
+        self.lock()
+            .entry(batch.signal)
+            .or_default()
+            .acked
+            .extend(ids);
     }
 
     /// Records why a batch was refused. The reason is shown if too few batches are acked.
     pub fn refused(&self, reason: String) {
-        *self.last_refusal.lock().unwrap_or_else(PoisonError::into_inner) = Some(reason);
+        *self
+            .last_refusal
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = Some(reason);
     }
 
     /// Returns the number of acked records of a signal.
@@ -55,17 +67,25 @@ impl Oracle {
 
     /// Returns what the server said when it last refused a batch.
     pub fn last_refusal(&self) -> String {
-        let reason = self.last_refusal.lock().unwrap_or_else(PoisonError::into_inner);
-        reason.clone().unwrap_or_else(|| "nothing was refused".into())
+        let reason = self
+            .last_refusal
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        reason
+            .clone()
+            .unwrap_or_else(|| "nothing was refused".into())
     }
 
-    /// Queries all records, and compares them with the sent and acked ones. No load may run meanwhile.
+    /// Queries all records, and compares them with the sent and acked ones. No load may run
+    /// meanwhile.
     pub async fn check(&self, sql: &Sql) -> Result<()> {
         for signal in Signal::ALL {
             let (id, table, sent) = (signal.id_column(), signal.table(), signal.sent());
             let mut found = HashMap::new();
             for part in 0..PARTS {
-                let of_part = format!("SELECT {id} AS id FROM {table} WHERE {sent} AND {id} % {PARTS} = {part}");
+                let of_part = format!(
+                    "SELECT {id} AS id FROM {table} WHERE {sent} AND {id} % {PARTS} = {part}"
+                );
                 let query = format!("SELECT id, count(*) AS n FROM ({of_part}) GROUP BY 1");
                 found.extend(parse_counts(&sql.csv(&query).await?)?);
             }
@@ -78,9 +98,22 @@ impl Oracle {
         let known = self.lock();
         let empty = Known::default();
         let known = known.get(&signal).unwrap_or(&empty);
-        let missing: Vec<u64> = known.acked.iter().filter(|id| !found.contains_key(id)).copied().collect();
-        let twice: Vec<u64> = found.iter().filter(|(_, n)| **n > 1).map(|(id, _)| *id).collect();
-        let unknown: Vec<u64> = found.keys().filter(|id| !known.sent.contains(id)).copied().collect();
+        let missing: Vec<u64> = known
+            .acked
+            .iter()
+            .filter(|id| !found.contains_key(id))
+            .copied()
+            .collect();
+        let twice: Vec<u64> = found
+            .iter()
+            .filter(|(_, n)| **n > 1)
+            .map(|(id, _)| *id)
+            .collect();
+        let unknown: Vec<u64> = found
+            .keys()
+            .filter(|id| !known.sent.contains(id))
+            .copied()
+            .collect();
         ensure!(
             missing.is_empty() && twice.is_empty() && unknown.is_empty(),
             "{signal:?}: {} acked, {} found; acked but missing: {}; there twice: {}; never sent: {}",
@@ -101,7 +134,11 @@ impl Oracle {
 /// Formats the number of ids, and the first few as worker/number.
 fn sample(mut ids: Vec<u64>) -> String {
     ids.sort_unstable();
-    let first: Vec<String> = ids.iter().take(5).map(|id| format!("{}/{}", id >> 32, id & 0xFFFF_FFFF)).collect();
+    let first: Vec<String> = ids
+        .iter()
+        .take(5)
+        .map(|id| format!("{}/{}", id >> 32, id & 0xFFFF_FFFF))
+        .collect();
     format!("{} [{}]", ids.len(), first.join(" "))
 }
 
@@ -109,8 +146,12 @@ fn parse_counts(csv: &str) -> Result<HashMap<u64, u64>> {
     csv.lines()
         .skip(1)
         .map(|line| {
-            let (id, n) = line.split_once(',').with_context(|| format!("no two columns: {line}"))?;
-            let id = id.parse().with_context(|| format!("a row without an id: {line}"))?;
+            let (id, n) = line
+                .split_once(',')
+                .with_context(|| format!("no two columns: {line}"))?;
+            let id = id
+                .parse()
+                .with_context(|| format!("a row without an id: {line}"))?;
             Ok((id, n.parse().with_context(|| format!("no count: {line}"))?))
         })
         .collect()
@@ -124,7 +165,10 @@ mod tests {
     #[test]
     fn finds_what_is_missing_twice_or_unknown() -> Result<()> {
         let mut generator = Generator::new(1, 0, 0);
-        let (acked, sent) = (generator.batch(Signal::Logs, 3), generator.batch(Signal::Logs, 2));
+        let (acked, sent) = (
+            generator.batch(Signal::Logs, 3),
+            generator.batch(Signal::Logs, 2),
+        );
         let oracle = Oracle::default();
         oracle.sent(&acked);
         oracle.sent(&sent);

@@ -44,7 +44,11 @@ impl Pages {
         let address = listener.local_addr()?.to_string();
         let shared: Arc<Mutex<Shared>> = Arc::default();
         let task = tokio::spawn(serve(listener, shared.clone()));
-        Ok(Pages { address, shared, task })
+        Ok(Pages {
+            address,
+            shared,
+            task,
+        })
     }
 
     /// Returns the server's address as `HOST:PORT`.
@@ -60,17 +64,29 @@ impl Pages {
     /// Sets a page. Without one a path answers 404.
     pub fn set(&self, path: &str, content_type: &str, body: impl Into<Bytes>) {
         let mut shared = self.shared.lock().unwrap_or_else(PoisonError::into_inner);
-        shared.pages.insert(path.into(), (content_type.into(), body.into()));
+        shared
+            .pages
+            .insert(path.into(), (content_type.into(), body.into()));
     }
 
     /// Removes a page.
     pub fn remove(&self, path: &str) {
-        self.shared.lock().unwrap_or_else(PoisonError::into_inner).pages.remove(path);
+        self.shared
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .pages
+            .remove(path);
     }
 
     /// Returns all requests since the last call.
     pub fn asked(&self) -> Vec<Asked> {
-        std::mem::take(&mut self.shared.lock().unwrap_or_else(PoisonError::into_inner).asked)
+        std::mem::take(
+            &mut self
+                .shared
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .asked,
+        )
     }
 }
 
@@ -83,22 +99,31 @@ impl Drop for Pages {
 async fn serve(listener: TcpListener, shared: Arc<Mutex<Shared>>) {
     while let Ok((stream, _)) = listener.accept().await {
         let shared = shared.clone();
-        let service = service_fn(move |request| std::future::ready(Ok::<_, Infallible>(answer(&shared, &request))));
+        let service = service_fn(move |request| {
+            std::future::ready(Ok::<_, Infallible>(answer(&shared, &request)))
+        });
         tokio::spawn(async move {
             // Ignore clients that disconnect.
-            let _ = hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
+            let _ = hyper::server::conn::http1::Builder::new()
+                .serve_connection(TokioIo::new(stream), service)
+                .await;
         });
     }
 }
 
 fn answer(shared: &Mutex<Shared>, request: &Request<Incoming>) -> Response<Full<Bytes>> {
     let mut shared = shared.lock().unwrap_or_else(PoisonError::into_inner);
-    shared.asked.push(Asked { target: request.uri().to_string(), headers: request.headers().clone() });
+    shared.asked.push(Asked {
+        target: request.uri().to_string(),
+        headers: request.headers().clone(),
+    });
     let mut response = Response::default();
     match shared.pages.get(request.uri().path()) {
         Some((content_type, body)) => {
             if let Ok(value) = content_type.parse() {
-                response.headers_mut().insert(http::header::CONTENT_TYPE, value);
+                response
+                    .headers_mut()
+                    .insert(http::header::CONTENT_TYPE, value);
             }
             *response.body_mut() = Full::new(body.clone());
         }

@@ -24,15 +24,29 @@ impl Program {
     /// Starts a program, and waits until it listens on an address.
     pub async fn start(program: PathBuf, args: &[String], address: &str) -> Result<Self> {
         let log = NamedTempFile::new()?;
-        let mut running = Program { process: Process { child: None, log: log.path().into() }, _log: log };
-        running.process.spawn(&CommandLine { program, args: args.iter().map(Into::into).collect(), env: vec![] })?;
+        let mut running = Program {
+            process: Process {
+                child: None,
+                log: log.path().into(),
+            },
+            _log: log,
+        };
+        running.process.spawn(&CommandLine {
+            program,
+            args: args.iter().map(Into::into).collect(),
+            env: vec![],
+        })?;
         let listens = wait::until("the program listens", Duration::from_secs(120), || {
             std::future::ready(match running.process.check_alive() {
-                Ok(()) => std::net::TcpStream::connect(address).map(|_| Ok(())).map_err(|error| error.to_string()),
+                Ok(()) => std::net::TcpStream::connect(address)
+                    .map(|_| Ok(()))
+                    .map_err(|error| error.to_string()),
                 exit => Ok(exit),
             })
         });
-        listens.await.with_context(|| running.process.log_tail())??;
+        listens
+            .await
+            .with_context(|| running.process.log_tail())??;
         Ok(running)
     }
 }

@@ -20,15 +20,20 @@ pub struct Prometheus {
 }
 
 impl Prometheus {
-    /// Starts Prometheus and waits until it is ready. `configure` receives its `HOST:PORT` and returns its
-    /// configuration. `features` lists the feature flags to enable.
+    /// Starts Prometheus and waits until it is ready. `configure` receives its `HOST:PORT` and
+    /// returns its configuration. `features` lists the feature flags to enable.
     pub async fn start(configure: impl FnOnce(&str) -> String, features: &str) -> Result<Self> {
-        let dir = tempfile::Builder::new().prefix("bonghwa-prometheus-").tempdir()?;
+        let dir = tempfile::Builder::new()
+            .prefix("bonghwa-prometheus-")
+            .tempdir()?;
         let port = ports::free()?;
         let address = format!("127.0.0.1:{port}");
         let config = dir.path().join("prometheus.yml");
         std::fs::write(&config, configure(&address))?;
-        let mut process = Process { child: None, log: dir.path().join("prometheus.log") };
+        let mut process = Process {
+            child: None,
+            log: dir.path().join("prometheus.log"),
+        };
         process.spawn(&CommandLine {
             program: tools::prometheus()?,
             args: vec![
@@ -42,8 +47,16 @@ impl Prometheus {
             ],
             env: vec![],
         })?;
-        let http = reqwest::Client::builder().no_proxy().timeout(START).build()?;
-        let mut prometheus = Prometheus { process, _dir: dir, port, http };
+        let http = reqwest::Client::builder()
+            .no_proxy()
+            .timeout(START)
+            .build()?;
+        let mut prometheus = Prometheus {
+            process,
+            _dir: dir,
+            port,
+            http,
+        };
         prometheus.ready().await?;
         Ok(prometheus)
     }
@@ -75,14 +88,29 @@ impl Prometheus {
 
     /// Returns the result of an instant query.
     pub async fn query(&self, query: &str) -> Result<Vec<serde_json::Value>> {
-        let answer = self.http.post(self.url("/api/v1/query")).form(&[("query", query)]).send().await?;
+        let answer = self
+            .http
+            .post(self.url("/api/v1/query"))
+            .form(&[("query", query)])
+            .send()
+            .await?;
         let answer: serde_json::Value = answer.error_for_status()?.json().await?;
-        Ok(answer["data"]["result"].as_array().cloned().unwrap_or_default())
+        Ok(answer["data"]["result"]
+            .as_array()
+            .cloned()
+            .unwrap_or_default())
     }
 
     /// Sends a GET to Prometheus' API, and returns the response's data.
     pub async fn get(&self, path: &str) -> Result<serde_json::Value> {
-        let answer: serde_json::Value = self.http.get(self.url(path)).send().await?.error_for_status()?.json().await?;
+        let answer: serde_json::Value = self
+            .http
+            .get(self.url(path))
+            .send()
+            .await?
+            .error_for_status()?
+            .json()
+            .await?;
         Ok(answer["data"].clone())
     }
 

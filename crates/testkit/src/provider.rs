@@ -1,5 +1,5 @@
-//! A mock server for Telegram and all webhooks. Under `/botTOKEN/`, it refuses invalid markup, long texts and too many
-//! requests, as the Bot API does. Any other path accepts every request.
+//! A mock server for Telegram and all webhooks. Under `/botTOKEN/`, it refuses invalid markup, long
+//! texts and too many requests, as the Bot API does. Any other path accepts every request.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -56,14 +56,18 @@ impl Provider {
     /// Starts the server.
     pub async fn start() -> Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let (url, state) = (format!("http://{}", listener.local_addr()?), Arc::<Mutex<State>>::default());
+        let (url, state) = (
+            format!("http://{}", listener.local_addr()?),
+            Arc::<Mutex<State>>::default(),
+        );
         let shared = state.clone();
         let task = tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 let state = shared.clone();
                 let service = service_fn(move |request| answer(state.clone(), request));
                 tokio::spawn(
-                    hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service),
+                    hyper::server::conn::http1::Builder::new()
+                        .serve_connection(TokioIo::new(stream), service),
                 );
             }
         });
@@ -82,7 +86,10 @@ impl Provider {
 
     /// Returns the messages that were accepted.
     pub fn messages(&self) -> Vec<Call> {
-        self.calls().into_iter().filter(|call| call.target == "sendMessage" && call.status == 200).collect()
+        self.calls()
+            .into_iter()
+            .filter(|call| call.target == "sendMessage" && call.status == 200)
+            .collect()
     }
 
     /// Waits for a request.
@@ -117,28 +124,48 @@ fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
     state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-async fn answer(state: Arc<Mutex<State>>, request: Request<Incoming>) -> Result<Response<Full<Bytes>>> {
+async fn answer(
+    state: Arc<Mutex<State>>,
+    request: Request<Incoming>,
+) -> Result<Response<Full<Bytes>>> {
     let path = request.uri().to_string();
-    let body: Value = serde_json::from_slice(&request.into_body().collect().await?.to_bytes()).unwrap_or_default();
+    let body: Value = serde_json::from_slice(&request.into_body().collect().await?.to_bytes())
+        .unwrap_or_default();
     let (status, answer) = lock(&state).take(&path, body);
     if status == HANG {
         std::future::pending::<()>().await;
     }
-    Ok(Response::builder().status(status).header("content-type", "application/json").body(answer.to_string().into())?)
+    Ok(Response::builder()
+        .status(status)
+        .header("content-type", "application/json")
+        .body(answer.to_string().into())?)
 }
 
 impl State {
     fn take(&mut self, path: &str, body: Value) -> (u16, Value) {
         let method = path.strip_prefix(&format!("/bot{TOKEN}/"));
         let text = body["text"].as_str().unwrap_or_default();
-        let text = if body["parse_mode"] == "HTML" { visible(text) } else { Some(text.to_owned()) };
+        let text = if body["parse_mode"] == "HTML" {
+            visible(text)
+        } else {
+            Some(text.to_owned())
+        };
         let recent = |seconds| {
-            let to_chat =
-                self.calls.iter().filter(|call| call.status == 200 && call.body["chat_id"] == body["chat_id"]);
-            to_chat.filter(|call| call.at.elapsed().as_secs_f64() < seconds).count()
+            let to_chat = self
+                .calls
+                .iter()
+                .filter(|call| call.status == 200 && call.body["chat_id"] == body["chat_id"]);
+            to_chat
+                .filter(|call| call.at.elapsed().as_secs_f64() < seconds)
+                .count()
         };
         let floods = recent(0.99) > 0 || body["chat_id"].as_i64() < Some(0) && recent(60.0) >= 20;
-        let refuse = |status, why: &str| (status, json!({ "ok": false, "error_code": status, "description": why }));
+        let refuse = |status, why: &str| {
+            (
+                status,
+                json!({ "ok": false, "error_code": status, "description": why }),
+            )
+        };
         let (status, answer) = self.faults.pop_front().unwrap_or_else(|| match text.as_ref().map(|text| text.encode_utf16().count()) {
             _ if !path.starts_with("/bot") => (200, json!({ "ok": true })),
             _ if method.is_none() => refuse(401, "Unauthorized"),
@@ -172,6 +199,10 @@ fn visible(html: &str) -> Option<String> {
         }
         text += after;
     }
-    open.is_empty()
-        .then(|| text.replace("&lt;", "<").replace("&gt;", ">").replace("&quot;", "\"").replace("&amp;", "&"))
+    open.is_empty().then(|| {
+        text.replace("&lt;", "<")
+            .replace("&gt;", ">")
+            .replace("&quot;", "\"")
+            .replace("&amp;", "&")
+    })
 }

@@ -48,7 +48,12 @@ impl S3 {
         Self::serve(TcpListener::bind(address).await?, dir, None, seed)
     }
 
-    fn serve(listener: TcpListener, dir: PathBuf, temporary: Option<TempDir>, seed: u64) -> Result<Arc<Self>> {
+    fn serve(
+        listener: TcpListener,
+        dir: PathBuf,
+        temporary: Option<TempDir>,
+        seed: u64,
+    ) -> Result<Arc<Self>> {
         std::fs::create_dir_all(dir.join(BUCKET))?;
         let files = s3s_fs::FileSystem::new(&dir).map_err(|e| anyhow!("s3s-fs: {e:?}"))?;
         let mut builder = S3ServiceBuilder::new(files);
@@ -57,7 +62,13 @@ impl S3 {
         let faults = Arc::new(Faults::new(seed));
         let address = listener.local_addr()?;
         let task = tokio::spawn(accept(listener, service, faults.clone()));
-        Ok(Arc::new(S3 { dir, _temporary: temporary, address, faults, task }))
+        Ok(Arc::new(S3 {
+            dir,
+            _temporary: temporary,
+            address,
+            faults,
+            task,
+        }))
     }
 
     /// Returns the value of `--object-store`.
@@ -72,9 +83,13 @@ impl S3 {
 
     /// Returns the AWS environment.
     pub fn env(&self) -> Vec<(String, String)> {
-        [("AWS_ACCESS_KEY_ID", ACCESS_KEY), ("AWS_SECRET_ACCESS_KEY", SECRET_KEY), ("AWS_REGION", "us-east-1")]
-            .map(|(k, v)| (k.to_owned(), v.to_owned()))
-            .to_vec()
+        [
+            ("AWS_ACCESS_KEY_ID", ACCESS_KEY),
+            ("AWS_SECRET_ACCESS_KEY", SECRET_KEY),
+            ("AWS_REGION", "us-east-1"),
+        ]
+        .map(|(k, v)| (k.to_owned(), v.to_owned()))
+        .to_vec()
     }
 
     /// Returns the directory that holds the objects as files.
@@ -101,9 +116,12 @@ async fn accept(listener: TcpListener, service: S3Service, faults: Arc<Faults>) 
         while connections.try_join_next().is_some() {}
         let (service, faults) = (service.clone(), faults.clone());
         connections.spawn(async move {
-            let handler = service_fn(move |request| handle(request, service.clone(), faults.clone()));
+            let handler =
+                service_fn(move |request| handle(request, service.clone(), faults.clone()));
             // An error means that the client or an injected fault broke the connection.
-            let _ = Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(socket), handler).await;
+            let _ = Builder::new(TokioExecutor::new())
+                .serve_connection(TokioIo::new(socket), handler)
+                .await;
         });
     }
 }
@@ -125,7 +143,11 @@ async fn handle(
     service: S3Service,
     faults: Arc<Faults>,
 ) -> Result<Response<s3s::Body>, Cut> {
-    if request.uri().query().is_some_and(|query| query.starts_with("delete")) {
+    if request
+        .uri()
+        .query()
+        .is_some_and(|query| query.starts_with("delete"))
+    {
         return refuse(request, StatusCode::NOT_IMPLEMENTED, "NotImplemented").await;
     }
     let upload = matches!(*request.method(), Method::PUT | Method::POST);
@@ -135,7 +157,9 @@ async fn handle(
     }
     match fault {
         None => respond(request, &service).await,
-        Some(Fault::Error) => refuse(request, StatusCode::INTERNAL_SERVER_ERROR, "InternalError").await,
+        Some(Fault::Error) => {
+            refuse(request, StatusCode::INTERNAL_SERVER_ERROR, "InternalError").await
+        }
         Some(Fault::SlowDown) => refuse(request, StatusCode::SERVICE_UNAVAILABLE, "SlowDown").await,
         Some(Fault::Hang) => {
             faults.changed().await;
@@ -143,10 +167,16 @@ async fn handle(
         }
         Some(Fault::Garbled) => {
             let flip = |part: &mut [u8]| part[faults.below(part.len())] ^= 1;
-            spoil(respond(request, &service).await?, |body| body.chunks_mut(500).for_each(flip)).await
+            spoil(respond(request, &service).await?, |body| {
+                body.chunks_mut(500).for_each(flip)
+            })
+            .await
         }
         Some(Fault::Torn) if !upload => {
-            spoil(respond(request, &service).await?, |body| body.truncate(faults.below(body.len()))).await
+            spoil(respond(request, &service).await?, |body| {
+                body.truncate(faults.below(body.len()))
+            })
+            .await
         }
         Some(Fault::Torn) => {
             read_part(request, &faults).await;
@@ -163,25 +193,40 @@ async fn handle(
     }
 }
 
-async fn respond(request: Request<Incoming>, service: &S3Service) -> Result<Response<s3s::Body>, Cut> {
+async fn respond(
+    request: Request<Incoming>,
+    service: &S3Service,
+) -> Result<Response<s3s::Body>, Cut> {
     let request = request.map(s3s::Body::from);
     service.call(request).await.map_err(|_| Cut)
 }
 
 /// Changes the body of an answer, and closes its connection after it. Its Content-Length stays.
-async fn spoil(answer: Response<s3s::Body>, change: impl Fn(&mut Vec<u8>)) -> Result<Response<s3s::Body>, Cut> {
+async fn spoil(
+    answer: Response<s3s::Body>,
+    change: impl Fn(&mut Vec<u8>),
+) -> Result<Response<s3s::Body>, Cut> {
     let (mut head, body) = answer.into_parts();
     let mut body = body.collect().await.map_err(|_| Cut)?.to_bytes().to_vec();
-    head.headers.entry("content-length").or_insert(body.len().into());
-    head.headers.insert("connection", http::HeaderValue::from_static("close"));
+    head.headers
+        .entry("content-length")
+        .or_insert(body.len().into());
+    head.headers
+        .insert("connection", http::HeaderValue::from_static("close"));
     change(&mut body);
     Ok(Response::from_parts(head, body.into()))
 }
 
 /// Answers with S3's error body; the request's body is read first, as a real store would.
-async fn refuse(request: Request<Incoming>, status: StatusCode, code: &str) -> Result<Response<s3s::Body>, Cut> {
+async fn refuse(
+    request: Request<Incoming>,
+    status: StatusCode,
+    code: &str,
+) -> Result<Response<s3s::Body>, Cut> {
     request.into_body().collect().await.map_err(|_| Cut)?;
-    let body = format!("<?xml version=\"1.0\"?><Error><Code>{code}</Code><Message>injected</Message></Error>");
+    let body = format!(
+        "<?xml version=\"1.0\"?><Error><Code>{code}</Code><Message>injected</Message></Error>"
+    );
     Response::builder()
         .status(status)
         .header("content-type", "application/xml")
@@ -191,7 +236,11 @@ async fn refuse(request: Request<Incoming>, status: StatusCode, code: &str) -> R
 
 /// Reads only a part of the request body, to simulate a broken upload.
 async fn read_part(request: Request<Incoming>, faults: &Faults) {
-    let length = request.headers().get("content-length").and_then(|v| v.to_str().ok()).and_then(|v| v.parse().ok());
+    let length = request
+        .headers()
+        .get("content-length")
+        .and_then(|v| v.to_str().ok())
+        .and_then(|v| v.parse().ok());
     let wanted = faults.below(length.unwrap_or(4096));
     let mut body = request.into_body();
     let mut taken = 0;
@@ -216,28 +265,65 @@ mod tests {
         let object = format!("{}/{BUCKET}/{PREFIX}/x", s3.endpoint());
         let http = reqwest::Client::builder().no_proxy().build()?;
         let put = || http.put(&object).body(vec![b'x'; 100_000]).send();
-        ensure!(put().await?.status() == StatusCode::FORBIDDEN, "an unsigned request was not refused");
+        ensure!(
+            put().await?.status() == StatusCode::FORBIDDEN,
+            "an unsigned request was not refused"
+        );
 
         s3.faults().set(FaultMix::outage());
-        ensure!(put().await?.status() == StatusCode::INTERNAL_SERVER_ERROR, "no 500 in an outage");
-        s3.faults().set(FaultMix { slow_down: 1.0, ..Default::default() });
-        ensure!(put().await?.status() == StatusCode::SERVICE_UNAVAILABLE, "no SlowDown");
-        s3.faults().set(FaultMix { torn: 1.0, ..Default::default() });
+        ensure!(
+            put().await?.status() == StatusCode::INTERNAL_SERVER_ERROR,
+            "no 500 in an outage"
+        );
+        s3.faults().set(FaultMix {
+            slow_down: 1.0,
+            ..Default::default()
+        });
+        ensure!(
+            put().await?.status() == StatusCode::SERVICE_UNAVAILABLE,
+            "no SlowDown"
+        );
+        s3.faults().set(FaultMix {
+            torn: 1.0,
+            ..Default::default()
+        });
         ensure!(put().await.is_err(), "the upload was not torn");
-        s3.faults().set(FaultMix { lost_answer: 1.0, ..Default::default() });
+        s3.faults().set(FaultMix {
+            lost_answer: 1.0,
+            ..Default::default()
+        });
         ensure!(put().await.is_err(), "the answer was not lost");
 
-        s3.faults().set(FaultMix { hang: 1.0, ..Default::default() });
+        s3.faults().set(FaultMix {
+            hang: 1.0,
+            ..Default::default()
+        });
         let hanging = tokio::spawn(put());
-        crate::wait::until("the request hangs", std::time::Duration::from_secs(10), || {
-            let struck = s3.faults().struck(Fault::Hang);
-            async move { if struck == 1 { Ok(()) } else { Err("not yet".into()) } }
-        })
+        crate::wait::until(
+            "the request hangs",
+            std::time::Duration::from_secs(10),
+            || {
+                let struck = s3.faults().struck(Fault::Hang);
+                async move {
+                    if struck == 1 {
+                        Ok(())
+                    } else {
+                        Err("not yet".into())
+                    }
+                }
+            },
+        )
         .await?;
         ensure!(!hanging.is_finished(), "it did not hang");
         s3.faults().clear();
-        ensure!(hanging.await?.is_err(), "a hanging request does not end well");
-        ensure!(put().await?.status() == StatusCode::FORBIDDEN, "the faults did not end");
+        ensure!(
+            hanging.await?.is_err(),
+            "a hanging request does not end well"
+        );
+        ensure!(
+            put().await?.status() == StatusCode::FORBIDDEN,
+            "the faults did not end"
+        );
         Ok(())
     }
 }

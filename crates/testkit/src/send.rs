@@ -30,8 +30,14 @@ pub struct Sender {
 impl Sender {
     /// Sends to `base`, a URL without a path.
     pub fn new(base: String) -> Self {
-        let http = reqwest::Client::builder().timeout(Duration::from_secs(60)).no_proxy().build();
-        Sender { http: http.unwrap_or_default(), base }
+        let http = reqwest::Client::builder()
+            .timeout(Duration::from_secs(60))
+            .no_proxy()
+            .build();
+        Sender {
+            http: http.unwrap_or_default(),
+            base,
+        }
     }
 
     /// Sends a batch once.
@@ -63,10 +69,14 @@ pub fn rejected(signal: Signal, body: &[u8]) -> Result<(i64, String), prost::Dec
     Ok(match signal {
         Signal::Logs => ExportLogsServiceResponse::decode(body)?
             .partial_success
-            .map_or_else(Default::default, |p| (p.rejected_log_records, p.error_message)),
+            .map_or_else(Default::default, |p| {
+                (p.rejected_log_records, p.error_message)
+            }),
         Signal::Metrics => ExportMetricsServiceResponse::decode(body)?
             .partial_success
-            .map_or_else(Default::default, |p| (p.rejected_data_points, p.error_message)),
+            .map_or_else(Default::default, |p| {
+                (p.rejected_data_points, p.error_message)
+            }),
         Signal::Traces => ExportTraceServiceResponse::decode(body)?
             .partial_success
             .map_or_else(Default::default, |p| (p.rejected_spans, p.error_message)),

@@ -45,8 +45,8 @@ struct Ports {
     otlp_http: u16,
 }
 
-/// A server. It is killed on drop. If [`Server::stop`] was not called, the test has failed, so it prints the end of its
-/// log.
+/// A server. It is killed on drop. If [`Server::stop`] was not called, the test has failed, so it
+/// prints the end of its log.
 pub struct Server {
     // Declared first, so that the process is dropped before its directory.
     process: Process,
@@ -67,15 +67,28 @@ impl Server {
     /// Starts a server with settings from the environment and waits until it is ready.
     pub async fn start_with(store: Store, env: &[(&str, &str)]) -> Result<Self> {
         let dir = tempfile::Builder::new().prefix("bonghwa-test-").tempdir()?;
-        let ports =
-            Ports { http: ports::free()?, grpc: ports::free()?, otlp_grpc: ports::free()?, otlp_http: ports::free()? };
+        let ports = Ports {
+            http: ports::free()?,
+            grpc: ports::free()?,
+            otlp_grpc: ports::free()?,
+            otlp_http: ports::free()?,
+        };
         let mut server = Server {
-            process: Process { child: None, log: dir.path().join("server.log") },
+            process: Process {
+                child: None,
+                log: dir.path().join("server.log"),
+            },
             dir,
             store,
-            env: env.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect(),
+            env: env
+                .iter()
+                .map(|(k, v)| ((*k).to_owned(), (*v).to_owned()))
+                .collect(),
             ports,
-            http: reqwest::Client::builder().timeout(Duration::from_secs(120)).no_proxy().build()?,
+            http: reqwest::Client::builder()
+                .timeout(Duration::from_secs(120))
+                .no_proxy()
+                .build()?,
             stopped: false,
         };
         server.restart().await?;
@@ -107,7 +120,8 @@ impl Server {
         .await?
     }
 
-    /// Runs another command of the binary with the flags and the environment of this server. Returns its output.
+    /// Runs another command of the binary with the flags and the environment of this server.
+    /// Returns its output.
     pub async fn run(&self, command: &[&str]) -> Result<String> {
         self.command(command)?.run().await
     }
@@ -125,10 +139,19 @@ impl Server {
         }
         let mut env = self.env.clone();
         if let Store::S3(s3) = &self.store {
-            args.extend(["--object-store".into(), s3.url().into(), "--s3-endpoint".into(), s3.endpoint().into()]);
+            args.extend([
+                "--object-store".into(),
+                s3.url().into(),
+                "--s3-endpoint".into(),
+                s3.endpoint().into(),
+            ]);
             env.extend(s3.env());
         }
-        Ok(CommandLine { program: tools::bonghwa()?, args, env })
+        Ok(CommandLine {
+            program: tools::bonghwa()?,
+            args,
+            env,
+        })
     }
 
     /// Ends the process as a power cut would: SIGKILL, no warning.
@@ -139,7 +162,11 @@ impl Server {
     /// Sends SIGTERM, waits for the process to exit, and checks that it succeeded.
     pub async fn stop(&mut self) -> Result<()> {
         let status = self.process.terminate(STOP).await?;
-        ensure!(status.success(), "the server ended with {status}\n{}", self.log_tail());
+        ensure!(
+            status.success(),
+            "the server ended with {status}\n{}",
+            self.log_tail()
+        );
         self.stopped = true;
         Ok(())
     }
@@ -149,7 +176,10 @@ impl Server {
         let answer = self.http.post(self.url("/admin/flush")).send().await?;
         let status = answer.status();
         let text = answer.text().await?;
-        ensure!(status.is_success(), "POST /admin/flush answers {status}: {text}");
+        ensure!(
+            status.is_success(),
+            "POST /admin/flush answers {status}: {text}"
+        );
         Ok(())
     }
 
@@ -157,15 +187,28 @@ impl Server {
     pub async fn compact(&self) -> Result<serde_json::Value> {
         let answer = self.http.post(self.url("/admin/compact")).send().await?;
         let (status, report) = (answer.status(), answer.text().await?);
-        ensure!(status == 200 && report.contains("\"errors\":[]"), "POST /admin/compact answers {status}: {report}");
+        ensure!(
+            status == 200 && report.contains("\"errors\":[]"),
+            "POST /admin/compact answers {status}: {report}"
+        );
         Ok(serde_json::from_str(&report)?)
     }
 
     /// Returns the sum of the lines of `/metrics` that contain all of these words.
     pub async fn metric(&self, words: &[&str]) -> Result<f64> {
-        let text = self.http.get(self.url("/metrics")).send().await?.text().await?;
-        let lines = text.lines().filter(|line| !line.starts_with('#') && words.iter().all(|word| line.contains(word)));
-        Ok(lines.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok()).sum())
+        let text = self
+            .http
+            .get(self.url("/metrics"))
+            .send()
+            .await?
+            .text()
+            .await?;
+        let lines = text
+            .lines()
+            .filter(|line| !line.starts_with('#') && words.iter().all(|word| line.contains(word)));
+        Ok(lines
+            .filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok())
+            .sum())
     }
 
     /// Returns a URL on the API port.
@@ -220,14 +263,28 @@ impl Server {
 
     /// Returns resident memory now and at its peak, in bytes.
     pub fn memory(&self) -> Result<Memory> {
-        let child = self.process.child.as_ref().context("the server does not run")?;
+        let child = self
+            .process
+            .child
+            .as_ref()
+            .context("the server does not run")?;
         let status = std::fs::read_to_string(format!("/proc/{}/status", child.id()))?;
         let field = |name: &str| -> Result<u64> {
-            let line = status.lines().find(|l| l.starts_with(name)).with_context(|| format!("no {name}"))?;
-            let kib: u64 = line.split_whitespace().nth(1).context("no number")?.parse()?;
+            let line = status
+                .lines()
+                .find(|l| l.starts_with(name))
+                .with_context(|| format!("no {name}"))?;
+            let kib: u64 = line
+                .split_whitespace()
+                .nth(1)
+                .context("no number")?
+                .parse()?;
             Ok(kib * 1024)
         };
-        Ok(Memory { now: field("VmRSS:")?, peak: field("VmHWM:")? })
+        Ok(Memory {
+            now: field("VmRSS:")?,
+            peak: field("VmHWM:")?,
+        })
     }
 
     /// Returns the end of what the process printed.
@@ -265,11 +322,17 @@ pub(crate) struct CommandLine {
 impl CommandLine {
     fn command(&self) -> Command {
         let mut command = Command::new(&self.program);
-        // The binary reads settings from the environment, so it must not inherit the test's own variables.
-        for (name, _) in std::env::vars_os().filter(|(n, _)| n.to_string_lossy().starts_with("BONGHWA_")) {
+        // The binary reads settings from the environment, so it must not inherit the test's own
+        // variables.
+        for (name, _) in
+            std::env::vars_os().filter(|(n, _)| n.to_string_lossy().starts_with("BONGHWA_"))
+        {
             command.env_remove(name);
         }
-        command.args(&self.args).envs(self.env.iter().map(|(k, v)| (k, v))).stdin(Stdio::null());
+        command
+            .args(&self.args)
+            .envs(self.env.iter().map(|(k, v)| (k, v)))
+            .stdin(Stdio::null());
         command
     }
 
@@ -278,8 +341,15 @@ impl CommandLine {
         let mut process = self.command();
         let output = tokio::task::spawn_blocking(move || process.output()).await?;
         let output = output.with_context(|| format!("starting {}", self.program.display()))?;
-        let text = [output.stdout, output.stderr].map(|b| String::from_utf8_lossy(&b).into_owned()).concat();
-        ensure!(output.status.success(), "{:?} ended with {}:\n{text}", self.args, output.status);
+        let text = [output.stdout, output.stderr]
+            .map(|b| String::from_utf8_lossy(&b).into_owned())
+            .concat();
+        ensure!(
+            output.status.success(),
+            "{:?} ended with {}:\n{text}",
+            self.args,
+            output.status
+        );
         Ok(text)
     }
 }
@@ -292,7 +362,10 @@ pub(crate) struct Process {
 
 impl Process {
     pub fn spawn(&mut self, line: &CommandLine) -> Result<()> {
-        let log = OpenOptions::new().create(true).append(true).open(&self.log)?;
+        let log = OpenOptions::new()
+            .create(true)
+            .append(true)
+            .open(&self.log)?;
         let child = line
             .command()
             .stdout(log.try_clone()?)
@@ -314,7 +387,9 @@ impl Process {
     pub async fn terminate(&mut self, within: Duration) -> Result<ExitStatus> {
         let child = self.child.as_mut().context("the process does not run")?;
         // The standard library can only send SIGKILL.
-        let sent = Command::new("sh").args(["-c", "kill -TERM \"$0\"", &child.id().to_string()]).status()?;
+        let sent = Command::new("sh")
+            .args(["-c", "kill -TERM \"$0\"", &child.id().to_string()])
+            .status()?;
         ensure!(sent.success(), "could not signal the process");
         let status = wait::until("the process ends after SIGTERM", within, || {
             let status = child.try_wait();

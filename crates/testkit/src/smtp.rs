@@ -35,7 +35,10 @@ impl Smtp {
     /// Starts the server. With `implicit`, TLS begins at once instead of after STARTTLS.
     pub async fn start(files: &Files, implicit: bool) -> Result<Self> {
         let (listener, tls) = (TcpListener::bind("127.0.0.1:0").await?, files.acceptor()?);
-        let smtp = Smtp { address: listener.local_addr()?.to_string(), state: Arc::default() };
+        let smtp = Smtp {
+            address: listener.local_addr()?.to_string(),
+            state: Arc::default(),
+        };
         let server = smtp.clone();
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
@@ -50,17 +53,31 @@ impl Smtp {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn serve(self, mut stream: tokio::net::TcpStream, tls: TlsAcceptor, implicit: bool) -> Result<()> {
+    async fn serve(
+        self,
+        mut stream: tokio::net::TcpStream,
+        tls: TlsAcceptor,
+        implicit: bool,
+    ) -> Result<()> {
         if !implicit {
             self.talk(&mut stream, true, false).await?;
         }
         self.talk(tls.accept(stream).await?, implicit, true).await
     }
 
-    async fn talk(&self, stream: impl AsyncRead + AsyncWrite + Unpin, greets: bool, secure: bool) -> Result<()> {
-        let (mut lines, mut mail, mut known) = (BufReader::new(stream).lines(), String::new(), false);
+    async fn talk(
+        &self,
+        stream: impl AsyncRead + AsyncWrite + Unpin,
+        greets: bool,
+        secure: bool,
+    ) -> Result<()> {
+        let (mut lines, mut mail, mut known) =
+            (BufReader::new(stream).lines(), String::new(), false);
         if greets {
-            lines.get_mut().write_all(b"220 mail.example.com ESMTP\r\n").await?;
+            lines
+                .get_mut()
+                .write_all(b"220 mail.example.com ESMTP\r\n")
+                .await?;
         }
         while let Some(line) = lines.next_line().await? {
             known |= line == PLAIN;
@@ -87,7 +104,10 @@ impl Smtp {
                 _ => "250 2.1.0 OK",
             };
             anyhow::ensure!(!reply.is_empty(), "the connection is cut");
-            lines.get_mut().write_all(format!("{reply}\r\n").as_bytes()).await?;
+            lines
+                .get_mut()
+                .write_all(format!("{reply}\r\n").as_bytes())
+                .await?;
             if reply.starts_with("22") {
                 break;
             }

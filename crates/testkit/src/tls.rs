@@ -36,13 +36,20 @@ impl Authority {
         let mut params = CertificateParams::new(vec![])?;
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.distinguished_name.push(DnType::CommonName, name);
-        Ok(Authority { issuer: CertifiedIssuer::self_signed(params, KeyPair::generate()?)?, name })
+        Ok(Authority {
+            issuer: CertifiedIssuer::self_signed(params, KeyPair::generate()?)?,
+            name,
+        })
     }
 
-    /// Issues a certificate and writes its files to `dir`. `believed` is the authority to trust for other certificates.
+    /// Issues a certificate and writes its files to `dir`. `believed` is the authority to trust for
+    /// other certificates.
     pub fn issue(&self, dir: &Path, believed: &Authority) -> Result<Files> {
-        let mut params = CertificateParams::new(vec![Ipv4Addr::LOCALHOST.to_string(), "localhost".into()])?;
-        params.distinguished_name.push(DnType::CommonName, format!("a node of {}", self.name));
+        let mut params =
+            CertificateParams::new(vec![Ipv4Addr::LOCALHOST.to_string(), "localhost".into()])?;
+        params
+            .distinguished_name
+            .push(DnType::CommonName, format!("a node of {}", self.name));
         let key = KeyPair::generate()?;
         let cert = params.signed_by(&key, &self.issuer)?;
         let file = |name: &str, pem: String| -> Result<PathBuf> {
@@ -61,20 +68,32 @@ impl Authority {
 impl Files {
     /// Builds a TLS acceptor that does not ask for client certificates.
     pub fn acceptor(&self) -> Result<TlsAcceptor> {
-        let (cert, key) = (CertificateDer::from_pem_file(&self.cert)?, PrivateKeyDer::from_pem_file(&self.key)?);
-        Ok(Arc::new(ServerConfig::builder().with_no_client_auth().with_single_cert(vec![cert], key)?).into())
+        let (cert, key) = (
+            CertificateDer::from_pem_file(&self.cert)?,
+            PrivateKeyDer::from_pem_file(&self.key)?,
+        );
+        Ok(Arc::new(
+            ServerConfig::builder()
+                .with_no_client_auth()
+                .with_single_cert(vec![cert], key)?,
+        )
+        .into())
     }
 
     /// Returns the flags that give these files to a node.
     pub fn flags(&self) -> Vec<String> {
-        [("--tls-cert", &self.cert), ("--tls-key", &self.key), ("--tls-ca", &self.ca)]
-            .into_iter()
-            .flat_map(|(flag, path)| [flag.to_owned(), path.display().to_string()])
-            .collect()
+        [
+            ("--tls-cert", &self.cert),
+            ("--tls-key", &self.key),
+            ("--tls-ca", &self.ca),
+        ]
+        .into_iter()
+        .flat_map(|(flag, path)| [flag.to_owned(), path.display().to_string()])
+        .collect()
     }
 
-    /// Connects to `address` (HOST:PORT), trusting these files' authority. With `shows`, it presents the client
-    /// certificate. A server's refusal may appear only at the first request.
+    /// Connects to `address` (HOST:PORT), trusting these files' authority. With `shows`, it
+    /// presents the client certificate. A server's refusal may appear only at the first request.
     pub async fn connect(&self, address: &str, shows: bool) -> Result<TlsStream<TcpStream>> {
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_file(&self.ca)?)?;
@@ -90,6 +109,8 @@ impl Files {
         let (host, _) = address.rsplit_once(':').context("HOST:PORT")?;
         let name = ServerName::try_from(host.to_owned())?;
         let stream = TcpStream::connect(address).await?;
-        Ok(TlsConnector::from(Arc::new(config)).connect(name, stream).await?)
+        Ok(TlsConnector::from(Arc::new(config))
+            .connect(name, stream)
+            .await?)
     }
 }

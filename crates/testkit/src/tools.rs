@@ -45,12 +45,16 @@ pub fn node_exporter() -> Result<PathBuf> {
 pub fn installed(path: &str) -> Result<PathBuf> {
     let file = cache()?.join(path);
     if !file.exists() {
-        bail!("{} is not installed: run `cargo xtask setup`", file.display());
+        bail!(
+            "{} is not installed: run `cargo xtask setup`",
+            file.display()
+        );
     }
     Ok(file)
 }
 
-/// Returns the path of the server's binary: `BONGHWA_BIN`, or the one that was built beside this test.
+/// Returns the path of the server's binary: `BONGHWA_BIN`, or the one that was built beside this
+/// test.
 pub fn bonghwa() -> Result<PathBuf> {
     if let Some(file) = std::env::var_os("BONGHWA_BIN") {
         return Ok(PathBuf::from(file));
@@ -65,7 +69,10 @@ pub fn s3() -> Result<PathBuf> {
 
 fn built(path: &str) -> Result<PathBuf> {
     let test = std::env::current_exe()?;
-    let profile = test.ancestors().nth(2).context("the test runs outside of a target directory")?;
+    let profile = test
+        .ancestors()
+        .nth(2)
+        .context("the test runs outside of a target directory")?;
     let file = profile.join(path);
     if !file.exists() {
         bail!(
@@ -79,7 +86,13 @@ fn built(path: &str) -> Result<PathBuf> {
 /// Runs a command of the binary that needs no server. Returns its output.
 pub async fn run(args: &[&OsStr]) -> Result<String> {
     let args = args.iter().map(|a| (*a).to_owned()).collect();
-    CommandLine { program: bonghwa()?, args, env: vec![] }.run().await
+    CommandLine {
+        program: bonghwa()?,
+        args,
+        env: vec![],
+    }
+    .run()
+    .await
 }
 
 /// Returns the directory of the end-to-end tests in the source tree.

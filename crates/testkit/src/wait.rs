@@ -30,7 +30,8 @@ where
     }
 }
 
-/// Sleeps for a period of load or silence that a test draws from its seed. To wait for a condition, use [`until`].
+/// Sleeps for a period of load or silence that a test draws from its seed. To wait for a condition,
+/// use [`until`].
 pub async fn moment(length: Duration) {
     tokio::time::sleep(length).await;
 }

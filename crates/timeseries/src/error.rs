@@ -20,7 +20,12 @@ impl ParseError {
     /// Creates an error about `span` of `query`.
     pub fn new(query: &str, span: Span, message: impl Into<String>) -> Self {
         let (line, column) = span.position(query);
-        Self { message: message.into(), span, line, column }
+        Self {
+            message: message.into(),
+            span,
+            line,
+            column,
+        }
     }
 }
 
@@ -49,7 +54,9 @@ pub enum Error {
         limit: u64,
     },
     /// The memory pool of all queries is full: HTTP 503. The value is its size in bytes.
-    #[error("the queries that run now hold the {0} bytes of memory that all may hold together: try again later")]
+    #[error(
+        "the queries that run now hold the {0} bytes of memory that all may hold together: try again later"
+    )]
     Crowded(u64),
     /// The caller canceled the query: HTTP 503, `canceled`.
     #[error("the query was canceled")]

@@ -9,7 +9,8 @@ pub struct Signature {
     pub name: &'static str,
     /// The types of its arguments.
     pub args: &'static [Type],
-    /// How many arguments of the last type may be left out or added. 0 means a fixed count, and -1 means any number.
+    /// How many arguments of the last type may be left out or added. 0 means a fixed count, and -1
+    /// means any number.
     pub variadic: i8,
     /// The result type.
     pub returns: Type,

@@ -13,12 +13,14 @@ pub fn is_metadata(name: &str) -> bool {
     matches!(name, METRIC_NAME | "__type__" | "__unit__")
 }
 
-/// Returns whether a string is a valid label name. Invalid UTF-8 has already become U+FFFD during parsing.
+/// Returns whether a string is a valid label name. Invalid UTF-8 has already become U+FFFD during
+/// parsing.
 pub fn is_label_name(name: &str) -> bool {
     !name.is_empty() && !name.contains('\u{fffd}')
 }
 
-/// A set of labels, sorted by name, without empty values. Cloning only increments a reference count.
+/// A set of labels, sorted by name, without empty values. Cloning only increments a reference
+/// count.
 #[derive(Clone)]
 pub struct Labels(Arc<Inner>);
 
@@ -36,16 +38,22 @@ impl Labels {
         Self::from_sorted(std::iter::empty::<(&str, &str)>())
     }
 
-    /// Builds labels from pairs in any order. The last duplicate of a name wins, and empty values are dropped.
+    /// Builds labels from pairs in any order. The last duplicate of a name wins, and empty values
+    /// are dropped.
     pub fn new<N: AsRef<str>, V: AsRef<str>>(pairs: impl IntoIterator<Item = (N, V)>) -> Self {
         let mut pairs: Vec<(N, V)> = pairs.into_iter().collect();
         pairs.sort_by(|a, b| a.0.as_ref().cmp(b.0.as_ref()));
-        let last = |i: usize| pairs.get(i + 1).is_none_or(|next| next.0.as_ref() != pairs[i].0.as_ref());
+        let last = |i: usize| {
+            pairs
+                .get(i + 1)
+                .is_none_or(|next| next.0.as_ref() != pairs[i].0.as_ref())
+        };
         let kept = (0..pairs.len()).filter(|i| last(*i) && !pairs[*i].1.as_ref().is_empty());
         Self::from_sorted(kept.map(|i| (pairs[i].0.as_ref(), pairs[i].1.as_ref())))
     }
 
-    /// Returns labels from pairs that are sorted by name, without duplicates and without empty values.
+    /// Returns labels from pairs that are sorted by name, without duplicates and without empty
+    /// values.
     pub fn from_sorted<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> Self {
         let mut text = String::new();
         let mut ends = vec![];
@@ -64,7 +72,11 @@ impl Labels {
         for end in &ends {
             hash = mix(hash ^ (u64::from(end.0) << 32 | u64::from(end.1)));
         }
-        Self(Arc::new(Inner { text: text.into(), ends: ends.into(), hash }))
+        Self(Arc::new(Inner {
+            text: text.into(),
+            ends: ends.into(),
+            hash,
+        }))
     }
 
     /// Returns the number of labels.
@@ -79,9 +91,16 @@ impl Labels {
 
     /// Returns the label at `i` of the sorted order.
     fn at(&self, i: usize) -> (&str, &str) {
-        let start = if i == 0 { 0 } else { self.0.ends[i - 1].1 as usize };
+        let start = if i == 0 {
+            0
+        } else {
+            self.0.ends[i - 1].1 as usize
+        };
         let (name, value) = self.0.ends[i];
-        (&self.0.text[start..name as usize], &self.0.text[name as usize..value as usize])
+        (
+            &self.0.text[start..name as usize],
+            &self.0.text[name as usize..value as usize],
+        )
     }
 
     /// Returns names and values, sorted by name.
@@ -134,7 +153,12 @@ impl Labels {
 
     /// Returns a builder that starts with these labels.
     pub fn builder(&self) -> LabelsBuilder {
-        LabelsBuilder { pairs: self.iter().map(|(n, v)| (n.to_owned(), v.to_owned())).collect() }
+        LabelsBuilder {
+            pairs: self
+                .iter()
+                .map(|(n, v)| (n.to_owned(), v.to_owned()))
+                .collect(),
+        }
     }
 
     /// Appends the labels as JSON.
@@ -158,7 +182,10 @@ impl Labels {
 }
 
 fn push_json_text(out: &mut String, text: &str) {
-    if text.bytes().any(|byte| byte < 0x20 || byte == b'"' || byte == b'\\') {
+    if text
+        .bytes()
+        .any(|byte| byte < 0x20 || byte == b'"' || byte == b'\\')
+    {
         out.push_str(&serde_json::Value::from(text).to_string());
     } else {
         out.push('"');
@@ -175,7 +202,9 @@ fn mix(word: u64) -> u64 {
 impl PartialEq for Labels {
     fn eq(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
-            || self.0.hash == other.0.hash && self.0.ends == other.0.ends && self.0.text == other.0.text
+            || self.0.hash == other.0.hash
+                && self.0.ends == other.0.ends
+                && self.0.text == other.0.text
     }
 }
 
@@ -189,12 +218,20 @@ impl Hash for Labels {
 
 impl Ord for Labels {
     fn cmp(&self, other: &Self) -> Ordering {
-        // The series of one answer often start with the same labels. Skip that common prefix with a fast byte
-        // comparison.
+        // The series of one answer often start with the same labels. Skip that common prefix with a
+        // fast byte comparison.
         let [own, others] = [self, other].map(|labels| labels.0.text.as_bytes().as_chunks::<8>().0);
         let bytes = 8 * own.iter().zip(others).take_while(|(a, b)| a == b).count();
-        let equal = self.0.ends.iter().zip(&other.0.ends).take_while(|(a, b)| a == b && a.1 as usize <= bytes).count();
-        (equal..self.len()).map(|at| self.at(at)).cmp((equal..other.len()).map(|at| other.at(at)))
+        let equal = self
+            .0
+            .ends
+            .iter()
+            .zip(&other.0.ends)
+            .take_while(|(a, b)| a == b && a.1 as usize <= bytes)
+            .count();
+        (equal..self.len())
+            .map(|at| self.at(at))
+            .cmp((equal..other.len()).map(|at| other.at(at)))
     }
 }
 
@@ -266,7 +303,12 @@ mod tests {
 
     #[test]
     fn labels_are_sorted_and_compared_by_content() {
-        let a = Labels::new([("job", "x"), ("__name__", "up"), ("empty", ""), ("job", "y")]);
+        let a = Labels::new([
+            ("job", "x"),
+            ("__name__", "up"),
+            ("empty", ""),
+            ("job", "y"),
+        ]);
         let b = Labels::new([("__name__", "up"), ("job", "y")]);
         assert_eq!(a, b);
         assert_eq!(a.get("job"), "y");

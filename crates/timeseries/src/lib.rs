@@ -6,13 +6,15 @@
 //!                                  -> finish(folds)       Answer
 //! ```
 //!
-//! A fold turns each series into its values at the query's steps. Under an aggregation it adds them to their group at
-//! once. So memory grows with series x steps, or groups x steps, and not with the samples.
+//! A fold turns each series into its values at the query's steps. Under an aggregation it adds them
+//! to their group at once. So memory grows with series x steps, or groups x steps, and not with the
+//! samples.
 //!
 //! - [`plan`]: the target that a language compiles to.
 //! - [`Labels`], [`Matcher`]: name and select series.
 //! - [`Histogram`]: native histograms and their arithmetic.
-//! - [`Part`], [`Parts`]: some steps of an answer. [`Encoder`] and [`Decoder`] send them between nodes.
+//! - [`Part`], [`Parts`]: some steps of an answer. [`Encoder`] and [`Decoder`] send them between
+//!   nodes.
 //! - [`FoldEncoder`], [`FoldDecoder`]: send folds between nodes.
 //! - [`number`]: formats values as Prometheus does.
 
@@ -32,9 +34,9 @@ mod span;
 
 pub use error::{Error, ParseError};
 pub use eval::{
-    Annotations, Answer, DecodeError, Decoder, Encoder, Evaluation, Fold, FoldDecoder, FoldEncoder, Keeps, Limits,
-    Memory, Params, Part, Parts, Point, STALE_BITS, Sample, Selection, Series, SeriesPoints, Start, Stats, Value,
-    Windows, float_op,
+    Annotations, Answer, DecodeError, Decoder, Encoder, Evaluation, Fold, FoldDecoder, FoldEncoder,
+    Keeps, Limits, Memory, Params, Part, Parts, Point, STALE_BITS, Sample, Selection, Series,
+    SeriesPoints, Start, Stats, Value, Windows, float_op,
 };
 pub use functions::{Function, Signature};
 pub use histogram::{Bucket, CUSTOM_BUCKETS, Histogram, Incompatible, Joined, ResetHint};

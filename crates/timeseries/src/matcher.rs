@@ -56,23 +56,41 @@ pub(crate) enum Pattern {
 
 impl Matcher {
     /// Creates a matcher. Fails if the regular expression is invalid.
-    pub fn new(name: impl Into<String>, op: MatchOp, value: impl Into<String>) -> Result<Self, String> {
+    pub fn new(
+        name: impl Into<String>,
+        op: MatchOp,
+        value: impl Into<String>,
+    ) -> Result<Self, String> {
         let value = value.into();
         let pattern = match op {
             MatchOp::Equal | MatchOp::NotEqual => None,
             MatchOp::Regex | MatchOp::NotRegex => Some(anchored(&value)?),
         };
-        Ok(Self { name: name.into(), op, value, pattern })
+        Ok(Self {
+            name: name.into(),
+            op,
+            value,
+            pattern,
+        })
     }
 
     /// Creates the matcher `name="value"`.
     pub fn equal(name: impl Into<String>, value: impl Into<String>) -> Self {
-        Self { name: name.into(), op: MatchOp::Equal, value: value.into(), pattern: None }
+        Self {
+            name: name.into(),
+            op: MatchOp::Equal,
+            value: value.into(),
+            pattern: None,
+        }
     }
 
     /// Returns whether a label value matches.
     pub fn matches(&self, value: &str) -> bool {
-        let regex = || self.pattern.as_ref().is_some_and(|pattern| pattern.matches(value));
+        let regex = || {
+            self.pattern
+                .as_ref()
+                .is_some_and(|pattern| pattern.matches(value))
+        };
         match self.op {
             MatchOp::Equal => self.value == value,
             MatchOp::NotEqual => self.value != value,
@@ -81,19 +99,39 @@ impl Matcher {
         }
     }
 
-    /// Returns alternative lists of substrings. Every matching value contains all parts of one list. Returns `None` if
-    /// no substring is required.
+    /// Returns alternative lists of substrings. Every matching value contains all parts of one
+    /// list. Returns `None` if no substring is required.
     pub fn parts(&self) -> Option<Vec<Vec<ValuePart<'_>>>> {
-        let whole = |text| vec![ValuePart { text, starts: true, ends: true }];
+        let whole = |text| {
+            vec![ValuePart {
+                text,
+                starts: true,
+                ends: true,
+            }]
+        };
         match self.op {
             MatchOp::Equal => Some(vec![whole(self.value.as_str())]),
             MatchOp::Regex => match self.plain()? {
-                Plain::OneOf(values) => Some(values.iter().map(|value| whole(value.as_str())).collect()),
+                Plain::OneOf(values) => {
+                    Some(values.iter().map(|value| whole(value.as_str())).collect())
+                }
                 Plain::Around { prefix, suffix, .. } => Some(vec![vec![
-                    ValuePart { text: prefix, starts: true, ends: false },
-                    ValuePart { text: suffix, starts: false, ends: true },
+                    ValuePart {
+                        text: prefix,
+                        starts: true,
+                        ends: false,
+                    },
+                    ValuePart {
+                        text: suffix,
+                        starts: false,
+                        ends: true,
+                    },
                 ]]),
-                Plain::Within { text, .. } => Some(vec![vec![ValuePart { text, starts: false, ends: false }]]),
+                Plain::Within { text, .. } => Some(vec![vec![ValuePart {
+                    text,
+                    starts: false,
+                    ends: false,
+                }]]),
             },
             MatchOp::NotEqual | MatchOp::NotRegex => None,
         }
@@ -105,7 +143,11 @@ impl Matcher {
     }
 
     fn plain(&self) -> Option<&Plain> {
-        if let Pattern::Plain(plain) = self.pattern.as_deref()? { Some(plain) } else { None }
+        if let Pattern::Plain(plain) = self.pattern.as_deref()? {
+            Some(plain)
+        } else {
+            None
+        }
     }
 }
 
@@ -132,16 +174,23 @@ impl Pattern {
     fn compile(translated: &str) -> Result<Compiled<Self>, String> {
         Ok(match Plain::of(translated) {
             // Each value of an alternation is a string of its own.
-            Some(plain) => Compiled { is_small: translated.len() <= SMALL_BYTES / 16, made: Pattern::Plain(plain) },
+            Some(plain) => Compiled {
+                is_small: translated.len() <= SMALL_BYTES / 16,
+                made: Pattern::Plain(plain),
+            },
             None => {
                 let Compiled { made, is_small } = compile_regex(translated)?;
-                Compiled { made: Pattern::Regex(made), is_small }
+                Compiled {
+                    made: Pattern::Regex(made),
+                    is_small,
+                }
             }
         })
     }
 }
 
-/// Compiles a regular expression that must match a whole value. As in Prometheus 3, `.` matches a newline.
+/// Compiles a regular expression that must match a whole value. As in Prometheus 3, `.` matches a
+/// newline.
 pub(crate) fn anchored(pattern: &str) -> Result<Arc<Pattern>, String> {
     static PATTERNS: LazyLock<Patterns<Pattern>> = LazyLock::new(Patterns::new);
     PATTERNS.get(pattern, Pattern::compile)
@@ -150,17 +199,32 @@ pub(crate) fn anchored(pattern: &str) -> Result<Arc<Pattern>, String> {
 /// Compiles an anchored Prometheus regex for other uses, such as relabelling.
 pub fn anchored_regex(pattern: &str) -> Result<Regex, String> {
     static PATTERNS: LazyLock<Patterns<Regex>> = LazyLock::new(Patterns::new);
-    PATTERNS.get(pattern, compile_regex).map(Arc::unwrap_or_clone)
+    PATTERNS
+        .get(pattern, compile_regex)
+        .map(Arc::unwrap_or_clone)
 }
 
 fn compile_regex(translated: &str) -> Result<Compiled<Regex>, String> {
-    // Validate the pattern before anchoring it, because the added parentheses would make `a)(b` valid.
+    // Validate the pattern before anchoring it, because the added parentheses would make `a)(b`
+    // valid.
     Regex::new(translated).map_err(|error| error.to_string())?;
     let whole = format!("^(?s:{translated})$");
-    Ok(match RegexBuilder::new(&whole).size_limit(SMALL_BYTES).dfa_size_limit(SMALL_BYTES).build() {
-        Ok(made) => Compiled { made, is_small: true },
-        Err(_) => Compiled { made: Regex::new(&whole).map_err(|error| error.to_string())?, is_small: false },
-    })
+    Ok(
+        match RegexBuilder::new(&whole)
+            .size_limit(SMALL_BYTES)
+            .dfa_size_limit(SMALL_BYTES)
+            .build()
+        {
+            Ok(made) => Compiled {
+                made,
+                is_small: true,
+            },
+            Err(_) => Compiled {
+                made: Regex::new(&whole).map_err(|error| error.to_string())?,
+                is_small: false,
+            },
+        },
+    )
 }
 
 /// Compiles an RE2 pattern that may match anywhere in a text. Its program may take up to 2 MiB.
@@ -169,13 +233,19 @@ pub fn unanchored_regex(pattern: &str) -> Result<Regex, String> {
     if re2::repeats_twice(&translated) {
         return Err(format!("invalid nested repetition operator in {pattern:?}"));
     }
-    RegexBuilder::new(&translated).size_limit(2 << 20).build().map_err(|error| match error {
-        regex::Error::CompiledTooBig(_) => "the regular expression is too large: use fewer repetitions".to_owned(),
-        error => error.to_string(),
-    })
+    RegexBuilder::new(&translated)
+        .size_limit(2 << 20)
+        .build()
+        .map_err(|error| match error {
+            regex::Error::CompiledTooBig(_) => {
+                "the regular expression is too large: use fewer repetitions".to_owned()
+            }
+            error => error.to_string(),
+        })
 }
 
-/// The size limit in bytes of a cached, compiled pattern, and of the state that it builds while matching.
+/// The size limit in bytes of a cached, compiled pattern, and of the state that it builds while
+/// matching.
 const SMALL_BYTES: usize = 128 * 1024;
 
 struct Compiled<T> {
@@ -184,7 +254,8 @@ struct Compiled<T> {
     is_small: bool,
 }
 
-/// A cache of compiled patterns. Dashboards repeat their patterns, and compiling one takes longer than a small query.
+/// A cache of compiled patterns. Dashboards repeat their patterns, and compiling one takes longer
+/// than a small query.
 struct Patterns<T>(Mutex<HashMap<String, Arc<T>>>);
 
 impl<T> Patterns<T> {
@@ -198,14 +269,20 @@ impl<T> Patterns<T> {
     }
 
     /// Returns a cached pattern, or translates it from RE2's syntax and compiles it.
-    fn get(&self, pattern: &str, compile: fn(&str) -> Result<Compiled<T>, String>) -> Result<Arc<T>, String> {
+    fn get(
+        &self,
+        pattern: &str,
+        compile: fn(&str) -> Result<Compiled<T>, String>,
+    ) -> Result<Arc<T>, String> {
         let kept = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = kept().get(pattern) {
             return Ok(known.clone());
         }
         if pattern.len() > Self::LONGEST {
             let (found, most) = (pattern.len(), Self::LONGEST);
-            return Err(format!("a regular expression of {found} bytes is too long: it may have {most}"));
+            return Err(format!(
+                "a regular expression of {found} bytes is too long: it may have {most}"
+            ));
         }
         let translated = re2::translated(pattern);
         if re2::repeats_twice(&translated) {
@@ -254,17 +331,36 @@ mod tests {
         assert!(!same(r"([0-9a-z]{1,63}\.){1,50}")?);
         assert!(!same(&"long|".repeat(2_000))?);
         (0..1000).try_for_each(|n| get(&format!("many{n}|x")).map(drop))?;
-        assert!(patterns.0.lock().is_ok_and(|kept| kept.len() <= Patterns::<Pattern>::MOST));
+        assert!(
+            patterns
+                .0
+                .lock()
+                .is_ok_and(|kept| kept.len() <= Patterns::<Pattern>::MOST)
+        );
         assert!(same("once.*")?);
         Ok(())
     }
 
     #[test]
     fn regular_expressions_are_anchored_and_dots_match_newlines() -> Result<(), String> {
-        let cases = [("a.c", "a\nc", true), ("a", "ab", false), ("a|b", "b", true), ("", "", true), ("a$", "a", true)];
+        let cases = [
+            ("a.c", "a\nc", true),
+            ("a", "ab", false),
+            ("a|b", "b", true),
+            ("", "", true),
+            ("a$", "a", true),
+        ];
         for (pattern, value, expected) in cases {
-            assert_eq!(Matcher::new("x", MatchOp::Regex, pattern)?.matches(value), expected, "{pattern}");
-            assert_eq!(Matcher::new("x", MatchOp::NotRegex, pattern)?.matches(value), !expected, "{pattern}");
+            assert_eq!(
+                Matcher::new("x", MatchOp::Regex, pattern)?.matches(value),
+                expected,
+                "{pattern}"
+            );
+            assert_eq!(
+                Matcher::new("x", MatchOp::NotRegex, pattern)?.matches(value),
+                !expected,
+                "{pattern}"
+            );
         }
         for wrong in ["a)(b", "a**", "a+*", "["] {
             assert!(Matcher::new("x", MatchOp::Regex, wrong).is_err(), "{wrong}");

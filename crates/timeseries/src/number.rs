@@ -3,11 +3,12 @@
 use std::fmt::Write;
 use std::ops::Range;
 
-/// The range in which `ryu` writes the shortest digits without an exponent. Above this range, all floats are integers.
+/// The range in which `ryu` writes the shortest digits without an exponent. Above this range, all
+/// floats are integers.
 const PLAIN: Range<f64> = 1e-4..9_007_199_254_740_992.0;
 
-/// Formats a value for Prometheus labels and scalars: Go's `strconv.FormatFloat(v, 'f', -1, 64)`, `+Inf`, `-Inf`,
-/// `NaN`.
+/// Formats a value for Prometheus labels and scalars: Go's `strconv.FormatFloat(v, 'f', -1, 64)`,
+/// `+Inf`, `-Inf`, `NaN`.
 pub fn format(value: f64) -> String {
     let mut text = String::new();
     push(&mut text, value);
@@ -25,8 +26,8 @@ pub fn push(out: &mut String, value: f64) {
         // `ryu` rounds ties to even, like Go and unlike Rust.
         out.push_str(ryu::Buffer::new().format_finite(value));
     } else if value.is_finite() {
-        // Rust writes the shortest digits that parse back to the same value, without an exponent, as Go's 'f' -1 does.
-        // Writing into a String cannot fail.
+        // Rust writes the shortest digits that parse back to the same value, without an exponent,
+        // as Go's 'f' -1 does. Writing into a String cannot fail.
         let _ = write!(out, "{value}");
     } else if value.is_nan() {
         out.push_str("NaN");
@@ -35,7 +36,8 @@ pub fn push(out: &mut String, value: f64) {
     }
 }
 
-/// Formats a sample for Prometheus' JSON. Unlike [`format()`], it uses an exponent below 1e-6 and from 1e21 on.
+/// Formats a sample for Prometheus' JSON. Unlike [`format()`], it uses an exponent below 1e-6 and
+/// from 1e21 on.
 pub fn format_sample(value: f64) -> String {
     let mut text = String::new();
     push_sample(&mut text, value);
@@ -51,9 +53,14 @@ pub fn push_sample(out: &mut String, value: f64) {
     }
 }
 
-/// Formats a number like Go's `%g`: the shortest digits, with an exponent below 1e-4 and from 1e21 on.
+/// Formats a number like Go's `%g`: the shortest digits, with an exponent below 1e-4 and from 1e21
+/// on.
 pub fn format_g(value: f64) -> String {
-    if needs_exponent(value, 1e-4) { with_exponent(value) } else { format(value) }
+    if needs_exponent(value, 1e-4) {
+        with_exponent(value)
+    } else {
+        format(value)
+    }
 }
 
 fn needs_exponent(value: f64, least: f64) -> bool {
@@ -65,7 +72,9 @@ fn needs_exponent(value: f64, least: f64) -> bool {
 fn with_exponent(value: f64) -> String {
     let text = std::format!("{value:e}");
     let (digits, exponent) = text.split_once('e').unwrap_or((&text, "0"));
-    let (sign, exponent) = exponent.strip_prefix('-').map_or(("+", exponent), |e| ("-", e));
+    let (sign, exponent) = exponent
+        .strip_prefix('-')
+        .map_or(("+", exponent), |e| ("-", e));
     std::format!("{digits}e{sign}{exponent:0>2}")
 }
 
@@ -101,11 +110,20 @@ pub fn parse_float(text: &str) -> Option<f64> {
     let negative = text.starts_with('-');
     let lower = unsigned.to_ascii_lowercase();
     match lower.as_str() {
-        "inf" | "infinity" => return Some(if negative { f64::NEG_INFINITY } else { f64::INFINITY }),
+        "inf" | "infinity" => {
+            return Some(if negative {
+                f64::NEG_INFINITY
+            } else {
+                f64::INFINITY
+            });
+        }
         "nan" => return Some(f64::NAN),
         _ => {}
     }
-    let digits = !unsigned.is_empty() && unsigned.bytes().all(|b| b.is_ascii_digit() || b".eE+-".contains(&b));
+    let digits = !unsigned.is_empty()
+        && unsigned
+            .bytes()
+            .all(|b| b.is_ascii_digit() || b".eE+-".contains(&b));
     if digits { text.parse().ok() } else { None }
 }
 
@@ -145,12 +163,26 @@ mod tests {
         assert_eq!(format_g(1e21), "1e+21");
         assert_eq!(format_g(1e-7), "1e-07");
         assert_eq!(format_g(0.25), "0.25");
-        let samples = [(1e21, "1e+21"), (-1e300, "-1e+300"), (1e20, "100000000000000000000"), (1e-6, "0.000001")];
-        for (value, expected) in samples.into_iter().chain([(1.5e-7, "1.5e-07"), (0.0, "0"), (f64::INFINITY, "+Inf")]) {
+        let samples = [
+            (1e21, "1e+21"),
+            (-1e300, "-1e+300"),
+            (1e20, "100000000000000000000"),
+            (1e-6, "0.000001"),
+        ];
+        for (value, expected) in
+            samples
+                .into_iter()
+                .chain([(1.5e-7, "1.5e-07"), (0.0, "0"), (f64::INFINITY, "+Inf")])
+        {
             assert_eq!(format_sample(value), expected);
         }
-        let seconds =
-            [(1_500, "1.5"), (-1_000, "-1"), (-1_050, "-1.05"), (10, "0.01"), (i64::MIN, "-9223372036854775.808")];
+        let seconds = [
+            (1_500, "1.5"),
+            (-1_000, "-1"),
+            (-1_050, "-1.05"),
+            (10, "0.01"),
+            (i64::MIN, "-9223372036854775.808"),
+        ];
         for (ms, expected) in seconds {
             assert_eq!(format_seconds(ms), expected);
         }

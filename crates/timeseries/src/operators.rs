@@ -93,18 +93,26 @@ impl AggregateOp {
 
     /// Finds an operator by name, ignoring case.
     pub fn find(name: &str) -> Option<Self> {
-        Self::ALL.iter().find(|(_, n)| n.eq_ignore_ascii_case(name)).map(|(op, _)| *op)
+        Self::ALL
+            .iter()
+            .find(|(_, n)| n.eq_ignore_ascii_case(name))
+            .map(|(op, _)| *op)
     }
 
     /// Returns the operator's name in queries.
     pub fn as_str(self) -> &'static str {
-        Self::ALL.iter().find(|(op, _)| *op == self).map_or("", |(_, name)| name)
+        Self::ALL
+            .iter()
+            .find(|(op, _)| *op == self)
+            .map_or("", |(_, name)| name)
     }
 
     /// Returns the type of the operator's parameter, if it has one.
     pub fn param(self) -> Option<Type> {
         match self {
-            Self::Topk | Self::Bottomk | Self::Limitk | Self::LimitRatio | Self::Quantile => Some(Type::Scalar),
+            Self::Topk | Self::Bottomk | Self::Limitk | Self::LimitRatio | Self::Quantile => {
+                Some(Type::Scalar)
+            }
             Self::CountValues => Some(Type::String),
             _ => None,
         }
@@ -171,23 +179,35 @@ impl BinaryOp {
 
     /// Finds an operator by its token, ignoring case.
     pub fn find(text: &str) -> Option<Self> {
-        Self::ALL.iter().find(|(_, n, _)| n.eq_ignore_ascii_case(text)).map(|(op, ..)| *op)
+        Self::ALL
+            .iter()
+            .find(|(_, n, _)| n.eq_ignore_ascii_case(text))
+            .map(|(op, ..)| *op)
     }
 
     /// Returns the operator as written in a query.
     pub fn as_str(self) -> &'static str {
-        Self::ALL.iter().find(|(op, ..)| *op == self).map_or("", |(_, name, _)| name)
+        Self::ALL
+            .iter()
+            .find(|(op, ..)| *op == self)
+            .map_or("", |(_, name, _)| name)
     }
 
     /// Returns the operator's precedence. A higher number binds more tightly.
     pub fn precedence(self) -> u8 {
-        Self::ALL.iter().find(|(op, ..)| *op == self).map_or(0, |(.., precedence)| *precedence)
+        Self::ALL
+            .iter()
+            .find(|(op, ..)| *op == self)
+            .map_or(0, |(.., precedence)| *precedence)
     }
 
     /// Returns whether the operator compares values.
     pub fn is_comparison(self) -> bool {
         use BinaryOp::{Equal, Greater, GreaterEqual, Less, LessEqual, NotEqual};
-        matches!(self, Equal | NotEqual | Greater | Less | GreaterEqual | LessEqual)
+        matches!(
+            self,
+            Equal | NotEqual | Greater | Less | GreaterEqual | LessEqual
+        )
     }
 
     /// Returns whether the operator works on sets of series.

@@ -1,5 +1,5 @@
-//! A fast path for patterns of only literals and wildcards, as most dashboard patterns are. Comparing strings is much
-//! faster than running an automaton.
+//! A fast path for patterns of only literals and wildcards, as most dashboard patterns are.
+//! Comparing strings is much faster than running an automaton.
 
 use regex_syntax::ParserBuilder;
 use regex_syntax::hir::{Class, Hir, HirKind, Repetition};
@@ -10,15 +10,27 @@ pub(crate) enum Plain {
     /// One of these values: `a|b`. They are sorted.
     OneOf(Vec<String>),
     /// A prefix, at least `least` bytes, and a suffix: `a.*b`, `.+b`.
-    Around { prefix: String, least: usize, suffix: String },
+    Around {
+        prefix: String,
+        least: usize,
+        suffix: String,
+    },
     /// A substring with a minimum number of bytes before and after it: `.*a.+`.
-    Within { before: usize, text: String, behind: usize },
+    Within {
+        before: usize,
+        text: String,
+        behind: usize,
+    },
 }
 
 impl Plain {
     /// Classifies a pattern in `regex` syntax. Returns `None` if it is too complex.
     pub fn of(pattern: &str) -> Option<Self> {
-        let hir = ParserBuilder::new().dot_matches_new_line(true).build().parse(pattern).ok()?;
+        let hir = ParserBuilder::new()
+            .dot_matches_new_line(true)
+            .build()
+            .parse(pattern)
+            .ok()?;
         let hir = uncaptured(&hir);
         if let Some(values) = values(hir) {
             return Some(values);
@@ -27,15 +39,22 @@ impl Plain {
             HirKind::Concat(parts) => &parts[..],
             _ => std::slice::from_ref(hir),
         };
-        let parts: Vec<Part> = parts.iter().map(|part| Part::of(uncaptured(part))).collect::<Option<_>>()?;
+        let parts: Vec<Part> = parts
+            .iter()
+            .map(|part| Part::of(uncaptured(part)))
+            .collect::<Option<_>>()?;
         Some(match &parts[..] {
             [Part::Any(least)] => around("", *least, ""),
             [Part::Text(prefix), Part::Any(least)] => around(prefix, *least, ""),
             [Part::Any(least), Part::Text(suffix)] => around("", *least, suffix),
-            [Part::Text(prefix), Part::Any(least), Part::Text(suffix)] => around(prefix, *least, suffix),
-            [Part::Any(before), Part::Text(text), Part::Any(behind)] => {
-                Plain::Within { before: *before, text: text.clone(), behind: *behind }
+            [Part::Text(prefix), Part::Any(least), Part::Text(suffix)] => {
+                around(prefix, *least, suffix)
             }
+            [Part::Any(before), Part::Text(text), Part::Any(behind)] => Plain::Within {
+                before: *before,
+                text: text.clone(),
+                behind: *behind,
+            },
             _ => return None,
         })
     }
@@ -43,29 +62,49 @@ impl Plain {
     /// Returns whether the pattern matches the whole value.
     pub fn matches(&self, value: &str) -> bool {
         match self {
-            Plain::OneOf(values) => values.binary_search_by(|one| one.as_str().cmp(value)).is_ok(),
-            Plain::Around { prefix, least, suffix } => {
+            Plain::OneOf(values) => values
+                .binary_search_by(|one| one.as_str().cmp(value))
+                .is_ok(),
+            Plain::Around {
+                prefix,
+                least,
+                suffix,
+            } => {
                 value.len() >= prefix.len() + least + suffix.len()
                     // Comparing the last byte rejects most values early.
                     && (suffix.is_empty()
                         || value.as_bytes().last() == suffix.as_bytes().last() && value.ends_with(suffix.as_str()))
                     && (prefix.is_empty() || value.starts_with(prefix.as_str()))
             }
-            Plain::Within { before, text, behind } => {
+            Plain::Within {
+                before,
+                text,
+                behind,
+            } => {
                 // A `.+` on either side requires one character, of any byte length.
                 let first = value.chars().next().map_or(0, char::len_utf8);
                 let last = value.chars().next_back().map_or(0, char::len_utf8);
-                let (start, cut) = (if *before > 0 { first } else { 0 }, if *behind > 0 { last } else { 0 });
+                let (start, cut) = (
+                    if *before > 0 { first } else { 0 },
+                    if *behind > 0 { last } else { 0 },
+                );
                 let enough = !value.is_empty() || before + behind == 0;
                 let end = value.len().saturating_sub(cut);
-                enough && value.get(start..end).is_some_and(|inner| inner.contains(text.as_str()))
+                enough
+                    && value
+                        .get(start..end)
+                        .is_some_and(|inner| inner.contains(text.as_str()))
             }
         }
     }
 }
 
 fn around(prefix: &str, least: usize, suffix: &str) -> Plain {
-    Plain::Around { prefix: prefix.to_owned(), least, suffix: suffix.to_owned() }
+    Plain::Around {
+        prefix: prefix.to_owned(),
+        least,
+        suffix: suffix.to_owned(),
+    }
 }
 
 enum Part {
@@ -77,9 +116,12 @@ enum Part {
 impl Part {
     fn of(hir: &Hir) -> Option<Self> {
         match hir.kind() {
-            HirKind::Repetition(Repetition { min: min @ (0 | 1), max: None, sub, .. }) if is_any(sub) => {
-                Some(Part::Any(*min as usize))
-            }
+            HirKind::Repetition(Repetition {
+                min: min @ (0 | 1),
+                max: None,
+                sub,
+                ..
+            }) if is_any(sub) => Some(Part::Any(*min as usize)),
             _ => text(hir).map(Part::Text),
         }
     }
@@ -115,7 +157,9 @@ fn text(hir: &Hir) -> Option<String> {
 /// Recognizes an alternation of literals.
 fn values(hir: &Hir) -> Option<Plain> {
     let mut values = match hir.kind() {
-        HirKind::Alternation(choices) => choices.iter().map(text).collect::<Option<Vec<String>>>()?,
+        HirKind::Alternation(choices) => {
+            choices.iter().map(text).collect::<Option<Vec<String>>>()?
+        }
         _ => vec![text(hir)?],
     };
     values.sort_unstable();
@@ -132,7 +176,11 @@ mod tests {
 
     #[test]
     fn patterns_of_dashboards_are_plain() {
-        let values = |values: &[&str]| Some(Plain::OneOf(values.iter().map(|v| (*v).to_owned()).collect()));
+        let values = |values: &[&str]| {
+            Some(Plain::OneOf(
+                values.iter().map(|v| (*v).to_owned()).collect(),
+            ))
+        };
         for (pattern, expected) in [
             ("", values(&[""])),
             ("abc", values(&["abc"])),
@@ -145,7 +193,14 @@ mod tests {
             ("web.*", Some(around("web", 0, ""))),
             (".*-7", Some(around("", 0, "-7"))),
             ("web.+7", Some(around("web", 1, "7"))),
-            (".*err.*", Some(Plain::Within { before: 0, text: "err".into(), behind: 0 })),
+            (
+                ".*err.*",
+                Some(Plain::Within {
+                    before: 0,
+                    text: "err".into(),
+                    behind: 0,
+                }),
+            ),
             ("(?i)web", None),
             ("a.c", None),
             ("[ab]", None),

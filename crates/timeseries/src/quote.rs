@@ -16,7 +16,9 @@ pub fn quote(text: &str) -> String {
             '\u{8}' => quoted.push_str("\\b"),
             '\u{b}' => quoted.push_str("\\v"),
             '\u{c}' => quoted.push_str("\\f"),
-            c if (c as u32) < 0x20 || c as u32 == 0x7f => quoted.push_str(&format!("\\x{:02x}", c as u32)),
+            c if (c as u32) < 0x20 || c as u32 == 0x7f => {
+                quoted.push_str(&format!("\\x{:02x}", c as u32))
+            }
             c => quoted.push(c),
         }
     }
@@ -27,8 +29,14 @@ pub fn quote(text: &str) -> String {
 /// Returns a label name, in quotes if it needs them.
 pub fn quoted_label(name: &str) -> Cow<'_, str> {
     let plain = |c: char| c.is_ascii_alphanumeric() || c == '_';
-    let legal = !name.is_empty() && name.chars().all(plain) && !name.starts_with(|c: char| c.is_ascii_digit());
-    if legal { name.into() } else { quote(name).into() }
+    let legal = !name.is_empty()
+        && name.chars().all(plain)
+        && !name.starts_with(|c: char| c.is_ascii_digit());
+    if legal {
+        name.into()
+    } else {
+        quote(name).into()
+    }
 }
 
 /// Parses a string with Go's escapes. Also returns the text after it.
@@ -48,7 +56,13 @@ pub fn unquote(text: &str) -> Option<(String, &str)> {
             b'U' => (rune(10)?, 10),
             b'x' => (vec![number(2, 4, 16)? as u8], 4),
             b'0'..=b'3' => (vec![number(1, 4, 8)? as u8], 4),
-            letter => (vec![b"\x07\x08\x0c\n\r\t\x0b\\\""[b"abfnrtv\\\"".iter().position(|l| *l == letter)?]], 2),
+            letter => (
+                vec![
+                    b"\x07\x08\x0c\n\r\t\x0b\\\""
+                        [b"abfnrtv\\\"".iter().position(|l| *l == letter)?],
+                ],
+                2,
+            ),
         };
         bytes.extend(decoded);
         rest = &after[length..];

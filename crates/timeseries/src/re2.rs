@@ -3,8 +3,8 @@
 use std::iter::Peekable;
 use std::str::Chars;
 
-/// Rewrites a pattern so that it keeps its RE2 meaning. A `{` that starts no repetition is literal. Classes such as
-/// `\d` are ASCII only. Brackets have no nested classes or set operators.
+/// Rewrites a pattern so that it keeps its RE2 meaning. A `{` that starts no repetition is literal.
+/// Classes such as `\d` are ASCII only. Brackets have no nested classes or set operators.
 pub fn translated(pattern: &str) -> String {
     let mut out = String::with_capacity(pattern.len());
     let mut rest = pattern.chars().peekable();
@@ -22,7 +22,10 @@ pub fn translated(pattern: &str) -> String {
 
 /// Translates the text after `\Q`, up to `\E` or the end.
 fn quoted(rest: &mut Peekable<Chars>, out: &mut String) {
-    while let Some(c) = rest.next().filter(|c| *c != '\\' || rest.next_if_eq(&'E').is_none()) {
+    while let Some(c) = rest
+        .next()
+        .filter(|c| *c != '\\' || rest.next_if_eq(&'E').is_none())
+    {
         out.push_str(&regex::escape(c.encode_utf8(&mut [0; 4])));
     }
 }
@@ -32,9 +35,15 @@ fn escape(rest: &mut Peekable<Chars>, out: &mut String) {
     match rest.next() {
         // Octal. One digit alone, other than 0, would be a backreference.
         Some(first @ '0'..='7') if first == '0' || rest.peek().is_some_and(|c| c.is_digit(8)) => {
-            let digits = [Some(first), rest.next_if(|c| c.is_digit(8)), rest.next_if(|c| c.is_digit(8))];
-            let code =
-                digits.into_iter().filter_map(|digit| digit?.to_digit(8)).fold(0, |code, digit| code * 8 + digit);
+            let digits = [
+                Some(first),
+                rest.next_if(|c| c.is_digit(8)),
+                rest.next_if(|c| c.is_digit(8)),
+            ];
+            let code = digits
+                .into_iter()
+                .filter_map(|digit| digit?.to_digit(8))
+                .fold(0, |code, digit| code * 8 + digit);
             out.push_str(&format!("\\x{{{code:x}}}"));
         }
         // `\p{^Greek}` is `\P{Greek}`.
@@ -50,7 +59,8 @@ fn escape(rest: &mut Peekable<Chars>, out: &mut String) {
                 through('}', rest, out);
             }
         }
-        // `\b` and `\B` are valid only outside brackets. Inside brackets, both RE2 and `regex` reject them.
+        // `\b` and `\B` are valid only outside brackets. Inside brackets, both RE2 and `regex`
+        // reject them.
         Some(c @ ('b' | 'B')) => out.push_str(&format!("(?-u:\\{c})")),
         // In RE2 `\<` and `\>` are literals, not word boundaries.
         Some(c @ ('<' | '>')) => out.push(c),
@@ -152,7 +162,8 @@ fn begins_repetition(mut rest: Peekable<Chars>) -> bool {
     rest.next() == Some('}')
 }
 
-/// Returns whether the pattern has two repetition operators in a row, as in `a**`. RE2 rejects such patterns.
+/// Returns whether the pattern has two repetition operators in a row, as in `a**`. RE2 rejects such
+/// patterns.
 pub(crate) fn repeats_twice(pattern: &str) -> bool {
     // Count consecutive repetition operators. A `?` after the first one makes it lazy.
     let (mut operators, mut lazy, mut escaped, mut class) = (0, false, false, false);

@@ -17,7 +17,10 @@ impl Span {
 
     /// Returns the span from the start of this span to the end of `other`.
     pub fn to(self, other: Self) -> Self {
-        Self { start: self.start, end: other.end }
+        Self {
+            start: self.start,
+            end: other.end,
+        }
     }
 
     /// Returns line and column of the start, both from 1; columns count bytes.

@@ -42,16 +42,23 @@ impl Expr {
     /// Splits a filter at each `&&`. A span passes the filter if it passes all the parts.
     pub fn conditions(&self) -> Vec<&Expr> {
         match self {
-            Expr::Binary(left, BinaryOp::And, right) => [left.conditions(), right.conditions()].concat(),
+            Expr::Binary(left, BinaryOp::And, right) => {
+                [left.conditions(), right.conditions()].concat()
+            }
             _ if self.is_true() => Vec::new(),
             _ => vec![self],
         }
     }
 
-    /// Returns the field, the operator and the literal, if this expression compares a field with a literal.
+    /// Returns the field, the operator and the literal, if this expression compares a field with a
+    /// literal.
     pub fn comparison(&self) -> Option<(usize, BinaryOp, &Value<'static>)> {
-        let Expr::Binary(left, op, right) = self else { return None };
-        let (Expr::Field(field), Expr::Constant(value)) = (&**left, &**right) else { return None };
+        let Expr::Binary(left, op, right) = self else {
+            return None;
+        };
+        let (Expr::Field(field), Expr::Constant(value)) = (&**left, &**right) else {
+            return None;
+        };
         op.is_comparison().then_some((*field, *op, value))
     }
 
@@ -72,21 +79,32 @@ impl Expr {
             Expr::Field(field) => return span(*field),
             Expr::Not(inner) => matches!(inner.evaluate(span).first(), Value::Bool(false)),
             Expr::IsNil(inner) => matches!(inner.evaluate(span), Value::Nil),
-            Expr::Matches(inner, regex, must) => inner
-                .evaluate(span)
-                .passes(!must, &|value| matches!(value, Value::Text(text) if regex.is_match(text) == *must)),
+            Expr::Matches(inner, regex, must) => inner.evaluate(span).passes(
+                !must,
+                &|value| matches!(value, Value::Text(text) if regex.is_match(text) == *must),
+            ),
             Expr::Binary(left, BinaryOp::And, right) => left.holds(span) && right.holds(span),
             Expr::Binary(left, BinaryOp::Or, right) => left.holds(span) || right.holds(span),
             Expr::Binary(left, op, right) if op.is_comparison() => {
-                let (left, right, is_negative) = (left.evaluate(span), right.evaluate(span), *op == BinaryOp::NotEqual);
-                let holds = |order: std::cmp::Ordering| float_op(*op, f64::from(order as i8), 0.0) == 1.0;
-                left.passes(is_negative, &|a| right.passes(is_negative, &|b| a.order(b).is_some_and(holds)))
+                let (left, right, is_negative) = (
+                    left.evaluate(span),
+                    right.evaluate(span),
+                    *op == BinaryOp::NotEqual,
+                );
+                let holds =
+                    |order: std::cmp::Ordering| float_op(*op, f64::from(order as i8), 0.0) == 1.0;
+                left.passes(is_negative, &|a| {
+                    right.passes(is_negative, &|b| a.order(b).is_some_and(holds))
+                })
             }
-            Expr::Binary(left, op, right) => return left.evaluate(span).calculate(*op, &right.evaluate(span)),
+            Expr::Binary(left, op, right) => {
+                return left.evaluate(span).calculate(*op, &right.evaluate(span));
+            }
         })
     }
 
-    /// Joins two filters with `And` or `Or`. Simplifies the result if either filter is the literal `true`.
+    /// Joins two filters with `And` or `Or`. Simplifies the result if either filter is the literal
+    /// `true`.
     pub(crate) fn join(self, op: BinaryOp, other: Expr) -> Expr {
         match (op, self.is_true(), other.is_true()) {
             (BinaryOp::And, true, _) | (BinaryOp::Or, _, true) => other,
@@ -95,13 +113,14 @@ impl Expr {
         }
     }
 
-    /// Returns this filter without the conditions that need the whole trace. The result may accept more spans.
+    /// Returns this filter without the conditions that need the whole trace. The result may accept
+    /// more spans.
     pub(crate) fn without_trace(&self, fields: &[Field]) -> Expr {
         match self {
             _ if !self.reads(&|field| fields[field].needs_trace()) => self.clone(),
-            Expr::Binary(left, op, right) if op.is_set() => {
-                left.without_trace(fields).join(*op, right.without_trace(fields))
-            }
+            Expr::Binary(left, op, right) if op.is_set() => left
+                .without_trace(fields)
+                .join(*op, right.without_trace(fields)),
             _ => Expr::TRUE,
         }
     }

@@ -21,7 +21,8 @@ pub enum Field {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[allow(missing_docs)]
 pub enum Scope {
-    /// The query names no scope. The attribute is looked up in the span first, and then in its resource.
+    /// The query names no scope. The attribute is looked up in the span first, and then in its
+    /// resource.
     Unscoped,
     Span,
     Resource,
@@ -61,22 +62,58 @@ pub enum Intrinsic {
 pub const INTRINSICS: [(Intrinsic, Type, &[&str]); 21] = [
     (Intrinsic::Name, Type::String, &["name", "span:name"]),
     (Intrinsic::Status, Type::Status, &["status", "span:status"]),
-    (Intrinsic::StatusMessage, Type::String, &["statusMessage", "span:statusMessage"]),
+    (
+        Intrinsic::StatusMessage,
+        Type::String,
+        &["statusMessage", "span:statusMessage"],
+    ),
     (Intrinsic::Kind, Type::Kind, &["kind", "span:kind"]),
-    (Intrinsic::Duration, Type::Number, &["duration", "span:duration"]),
+    (
+        Intrinsic::Duration,
+        Type::Number,
+        &["duration", "span:duration"],
+    ),
     (Intrinsic::SpanId, Type::String, &["span:id"]),
     (Intrinsic::ParentId, Type::String, &["span:parentID"]),
-    (Intrinsic::ChildCount, Type::Number, &["span:childCount", "childCount"]),
+    (
+        Intrinsic::ChildCount,
+        Type::Number,
+        &["span:childCount", "childCount"],
+    ),
     (Intrinsic::TraceId, Type::String, &["trace:id"]),
-    (Intrinsic::TraceDuration, Type::Number, &["traceDuration", "trace:duration"]),
-    (Intrinsic::RootName, Type::String, &["rootName", "trace:rootName"]),
-    (Intrinsic::RootService, Type::String, &["rootServiceName", "trace:rootService"]),
+    (
+        Intrinsic::TraceDuration,
+        Type::Number,
+        &["traceDuration", "trace:duration"],
+    ),
+    (
+        Intrinsic::RootName,
+        Type::String,
+        &["rootName", "trace:rootName"],
+    ),
+    (
+        Intrinsic::RootService,
+        Type::String,
+        &["rootServiceName", "trace:rootService"],
+    ),
     (Intrinsic::EventName, Type::String, &["event:name"]),
-    (Intrinsic::EventTime, Type::Number, &["event:timeSinceStart"]),
+    (
+        Intrinsic::EventTime,
+        Type::Number,
+        &["event:timeSinceStart"],
+    ),
     (Intrinsic::LinkSpanId, Type::String, &["link:spanID"]),
     (Intrinsic::LinkTraceId, Type::String, &["link:traceID"]),
-    (Intrinsic::ScopeName, Type::String, &["instrumentation:name"]),
-    (Intrinsic::ScopeVersion, Type::String, &["instrumentation:version"]),
+    (
+        Intrinsic::ScopeName,
+        Type::String,
+        &["instrumentation:name"],
+    ),
+    (
+        Intrinsic::ScopeVersion,
+        Type::String,
+        &["instrumentation:version"],
+    ),
     (Intrinsic::NestedLeft, Type::Number, &["nestedSetLeft"]),
     (Intrinsic::NestedRight, Type::Number, &["nestedSetRight"]),
     (Intrinsic::NestedParent, Type::Number, &["nestedSetParent"]),
@@ -84,7 +121,13 @@ pub const INTRINSICS: [(Intrinsic, Type, &[&str]); 21] = [
 
 impl Scope {
     /// All scopes that have a name.
-    pub const NAMED: [Scope; 5] = [Scope::Span, Scope::Resource, Scope::Event, Scope::Link, Scope::Instrumentation];
+    pub const NAMED: [Scope; 5] = [
+        Scope::Span,
+        Scope::Resource,
+        Scope::Event,
+        Scope::Link,
+        Scope::Instrumentation,
+    ];
 
     /// Returns the scope's prefix in a query, such as `span` in `span.http.route`.
     pub fn name(self) -> &'static str {
@@ -95,12 +138,20 @@ impl Scope {
 impl Field {
     /// Returns whether the field's value depends on other spans of the trace.
     pub fn needs_trace(&self) -> bool {
-        use Intrinsic::{ChildCount, NestedLeft, NestedParent, NestedRight, RootName, RootService, TraceDuration};
+        use Intrinsic::{
+            ChildCount, NestedLeft, NestedParent, NestedRight, RootName, RootService, TraceDuration,
+        };
         matches!(
             self,
             Field::Parent(_)
                 | Field::Intrinsic(
-                    ChildCount | TraceDuration | RootName | RootService | NestedLeft | NestedRight | NestedParent
+                    ChildCount
+                        | TraceDuration
+                        | RootName
+                        | RootService
+                        | NestedLeft
+                        | NestedRight
+                        | NestedParent
                 )
         )
     }

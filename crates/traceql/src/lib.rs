@@ -1,8 +1,9 @@
 //! Parses and evaluates TraceQL. This crate uses no I/O, clocks or async code.
 //!
-//! [`Query::parse`] parses a query and lists the [`Field`]s that it reads. [`Query::candidates`] returns a filter on
-//! single spans, which the caller uses to decide which traces to load. [`Query::spansets`] then evaluates the query on
-//! a whole [`Trace`]. For a metrics query, a [`Collector`] turns the selected spans into series.
+//! [`Query::parse`] parses a query and lists the [`Field`]s that it reads. [`Query::candidates`]
+//! returns a filter on single spans, which the caller uses to decide which traces to load.
+//! [`Query::spansets`] then evaluates the query on a whole [`Trace`]. For a metrics query, a
+//! [`Collector`] turns the selected spans into series.
 
 mod collector;
 mod compare;

@@ -1,8 +1,9 @@
-//! The metrics stages of a query, and their compilation into a query plan of the `timeseries` crate.
+//! The metrics stages of a query, and their compilation into a query plan of the `timeseries`
+//! crate.
 //!
-//! The collector computes the metrics function, such as `rate()`, and gives each series one value per step. The plan
-//! applies only the later stages, such as `topk`. The evaluation's lookback is used as the length of each step's time
-//! window.
+//! The collector computes the metrics function, such as `rate()`, and gives each series one value
+//! per step. The plan applies only the later stages, such as `topk`. The evaluation's lookback is
+//! used as the length of each step's time window.
 
 use std::ops::RangeInclusive;
 
@@ -16,7 +17,8 @@ pub(crate) struct Metrics {
     pub function: Function,
     /// The number that each span contributes.
     pub value: Expr,
-    /// The names of the labels that group the spans, each with the position of its field in `Query::fields`.
+    /// The names of the labels that group the spans, each with the position of its field in
+    /// `Query::fields`.
     pub by: Vec<(String, usize)>,
     pub after: Vec<After>,
 }
@@ -31,8 +33,9 @@ pub(crate) enum Function {
     Avg,
     Quantiles(Vec<f64>),
     Histogram,
-    /// Counts the `top` most frequent values of each attribute in two groups of spans. The selection has the spans that
-    /// pass `filter` and start within `time`. The baseline has all other spans.
+    /// Counts the `top` most frequent values of each attribute in two groups of spans. The
+    /// selection has the spans that pass `filter` and start within `time`. The baseline has all
+    /// other spans.
     Compare {
         filter: Expr,
         top: usize,
@@ -44,14 +47,22 @@ pub(crate) enum Function {
 #[derive(Clone, Copy)]
 pub(crate) enum After {
     Top(AggregateOp, f64),
-    Scalar { op: BinaryOp, scalar: f64, scalar_left: bool },
+    Scalar {
+        op: BinaryOp,
+        scalar: f64,
+        scalar_left: bool,
+    },
 }
 
 impl Metrics {
     /// Applies the query's arithmetic stages, such as `* 100`, to the value of an exemplar.
     pub fn scaled(&self, value: f64) -> f64 {
         self.after.iter().fold(value, |value, stage| match *stage {
-            After::Scalar { op, scalar, scalar_left: true } if !op.is_comparison() => float_op(op, scalar, value),
+            After::Scalar {
+                op,
+                scalar,
+                scalar_left: true,
+            } if !op.is_comparison() => float_op(op, scalar, value),
             After::Scalar { op, scalar, .. } if !op.is_comparison() => float_op(op, value, scalar),
             _ => value,
         })
@@ -68,16 +79,27 @@ impl Compile for Query {
     }
 
     fn is_divisible(&self) -> bool {
-        // The time range cannot be split, because one span in any step gives its series zeros in all other steps. Also,
-        // the results cache does not store exemplars.
+        // The time range cannot be split, because one span in any step gives its series zeros in
+        // all other steps. Also, the results cache does not store exemplars.
         false
     }
 
     fn compile(&self, plan: &mut Builder, grid: Grid) -> Result<Compiled, Error> {
-        let missing = || Error::Params("the query has no metrics function: add a stage such as | rate()".into());
-        let (metrics, span, before) =
-            (self.metrics.as_ref().ok_or_else(missing)?, Span::default(), plan.params.lookback_ms);
-        let window = Window { grid, at: None, offset: 0, before, after: 0 };
+        let missing = || {
+            Error::Params("the query has no metrics function: add a stage such as | rate()".into())
+        };
+        let (metrics, span, before) = (
+            self.metrics.as_ref().ok_or_else(missing)?,
+            Span::default(),
+            plan.params.lookback_ms,
+        );
+        let window = Window {
+            grid,
+            at: None,
+            offset: 0,
+            before,
+            after: 0,
+        };
         let mut root = Node::Leaf(plan.add_leaf(Vec::new(), span, window, Read::Latest, before));
         for stage in &metrics.after {
             root = match *stage {
@@ -88,12 +110,25 @@ impl Compile for Query {
                     (span, span),
                     root,
                 ),
-                After::Scalar { op, scalar, scalar_left } => {
-                    let kind = MapKind::Operator { op, scalar_left, return_bool: false };
+                After::Scalar {
+                    op,
+                    scalar,
+                    scalar_left,
+                } => {
+                    let kind = MapKind::Operator {
+                        op,
+                        scalar_left,
+                        return_bool: false,
+                    };
                     plan.map(kind, vec![Node::Number(scalar)], true, span, root, grid)?
                 }
             };
         }
-        Ok(Compiled { root, is_ordered: false, slack_ms: 0, size: None })
+        Ok(Compiled {
+            root,
+            is_ordered: false,
+            slack_ms: 0,
+            size: None,
+        })
     }
 }

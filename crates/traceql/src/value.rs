@@ -22,7 +22,8 @@ pub enum Type {
     Kind,
 }
 
-/// The value of a field or expression. A text value may be borrowed from a column of the stored data.
+/// The value of a field or expression. A text value may be borrowed from a column of the stored
+/// data.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[allow(missing_docs)]
 pub enum Value<'a> {
@@ -37,14 +38,19 @@ pub enum Value<'a> {
     /// A span status or a span kind, such as `error` or `server`.
     Keyword(&'static str),
     Array(Vec<Value<'a>>),
-    /// The values of one field in all events or links of a span. A comparison holds if it holds for any of them.
+    /// The values of one field in all events or links of a span. A comparison holds if it holds for
+    /// any of them.
     Each(Vec<Value<'a>>),
 }
 
 impl Value<'_> {
     /// Returns the status or kind that a word names.
     pub fn keyword(word: &str) -> Option<Self> {
-        STATUS_CODES.iter().chain(&SPAN_KINDS).find(|known| **known == word).map(|word| Value::Keyword(word))
+        STATUS_CODES
+            .iter()
+            .chain(&SPAN_KINDS)
+            .find(|known| **known == word)
+            .map(|word| Value::Keyword(word))
     }
 
     /// Converts a stored attribute value. TraceQL has no maps, so a map becomes nil.
@@ -53,9 +59,11 @@ impl Value<'_> {
         match json {
             Json::Null | Json::Object(_) => Value::Nil,
             Json::Bool(value) => Value::Bool(*value),
-            Json::Number(number) => {
-                number.as_i64().map(Value::Int).or(number.as_f64().map(Value::Float)).unwrap_or_default()
-            }
+            Json::Number(number) => number
+                .as_i64()
+                .map(Value::Int)
+                .or(number.as_f64().map(Value::Float))
+                .unwrap_or_default(),
             Json::String(text) => Value::Text(text.clone().into()),
             Json::Array(items) => Value::Array(items.iter().map(Self::from_json).collect()),
         }
@@ -85,10 +93,14 @@ impl Value<'_> {
         }
     }
 
-    /// Returns the first item of a [`Value::Each`], which holds the values of events or links. Any other value is
-    /// returned unchanged.
+    /// Returns the first item of a [`Value::Each`], which holds the values of events or links. Any
+    /// other value is returned unchanged.
     pub fn first(&self) -> &Self {
-        if let Value::Each(items) = self { items.first().unwrap_or(self) } else { self }
+        if let Value::Each(items) = self {
+            items.first().unwrap_or(self)
+        } else {
+            self
+        }
     }
 
     /// Returns the name of the value's type in Tempo's API.
@@ -115,11 +127,19 @@ impl Value<'_> {
 
     /// Returns the value of an integer, or the nanoseconds of a duration.
     pub fn integer(&self) -> Option<i64> {
-        if let Value::Int(value) | Value::Duration(value) = self.first() { Some(*value) } else { None }
+        if let Value::Int(value) | Value::Duration(value) = self.first() {
+            Some(*value)
+        } else {
+            None
+        }
     }
 
     pub(crate) fn number(&self) -> Option<f64> {
-        if let Value::Float(value) = self.first() { Some(*value) } else { self.integer().map(|value| value as f64) }
+        if let Value::Float(value) = self.first() {
+            Some(*value)
+        } else {
+            self.integer().map(|value| value as f64)
+        }
     }
 
     /// Compares two values. Returns `None` if their types cannot be compared.
@@ -133,8 +153,8 @@ impl Value<'_> {
         }
     }
 
-    /// Applies `test` to a value. An array passes if any item passes. For a negative operator such as `!=`, all items
-    /// must pass.
+    /// Applies `test` to a value. An array passes if any item passes. For a negative operator such
+    /// as `!=`, all items must pass.
     pub(crate) fn passes(&self, is_negative: bool, test: &dyn Fn(&Value<'_>) -> bool) -> bool {
         match self {
             Value::Array(items) if is_negative => items.iter().all(test),
@@ -144,28 +164,41 @@ impl Value<'_> {
         }
     }
 
-    /// Applies an arithmetic operator. Returns nil if an operand is not a number, or for an integer divided by zero.
+    /// Applies an arithmetic operator. Returns nil if an operand is not a number, or for an integer
+    /// divided by zero.
     pub(crate) fn calculate(&self, op: BinaryOp, other: &Value<'_>) -> Value<'static> {
-        let exact = self.integer().zip(other.integer()).and_then(|(a, b)| match (op, self, other) {
-            (BinaryOp::Add, ..) => a.checked_add(b).map(Value::Int),
-            (BinaryOp::Sub, ..) => a.checked_sub(b).map(Value::Int),
-            (BinaryOp::Mul, ..) => a.checked_mul(b).map(Value::Int),
-            (BinaryOp::Mod, ..) => Some(a.checked_rem(b).map_or(Value::Nil, Value::Int)),
-            (BinaryOp::Div, Value::Int(_), Value::Int(_)) => Some(a.checked_div(b).map_or(Value::Nil, Value::Int)),
-            _ => None,
-        });
-        let result =
-            exact.or_else(|| Some(Value::Float(float_op(op, self.number()?, other.number()?)))).unwrap_or_default();
-        let [left, right] = [self.first(), other.first()].map(|value| matches!(value, Value::Duration(_)));
+        let exact =
+            self.integer()
+                .zip(other.integer())
+                .and_then(|(a, b)| match (op, self, other) {
+                    (BinaryOp::Add, ..) => a.checked_add(b).map(Value::Int),
+                    (BinaryOp::Sub, ..) => a.checked_sub(b).map(Value::Int),
+                    (BinaryOp::Mul, ..) => a.checked_mul(b).map(Value::Int),
+                    (BinaryOp::Mod, ..) => Some(a.checked_rem(b).map_or(Value::Nil, Value::Int)),
+                    (BinaryOp::Div, Value::Int(_), Value::Int(_)) => {
+                        Some(a.checked_div(b).map_or(Value::Nil, Value::Int))
+                    }
+                    _ => None,
+                });
+        let result = exact
+            .or_else(|| Some(Value::Float(float_op(op, self.number()?, other.number()?))))
+            .unwrap_or_default();
+        let [left, right] =
+            [self.first(), other.first()].map(|value| matches!(value, Value::Duration(_)));
         let is_duration = match op {
             BinaryOp::Add | BinaryOp::Sub | BinaryOp::Mod => left || right,
             BinaryOp::Mul => left != right,
             _ => op == BinaryOp::Div && left && !right,
         };
-        let nanos = result
-            .integer()
-            .or_else(|| result.number().filter(|nanos| nanos.is_finite()).map(|nanos| nanos.round() as i64));
-        nanos.filter(|_| is_duration).map_or(result, Value::Duration)
+        let nanos = result.integer().or_else(|| {
+            result
+                .number()
+                .filter(|nanos| nanos.is_finite())
+                .map(|nanos| nanos.round() as i64)
+        });
+        nanos
+            .filter(|_| is_duration)
+            .map_or(result, Value::Duration)
     }
 }
 
@@ -186,7 +219,11 @@ impl fmt::Display for Value<'_> {
             }
             Value::Text(text) => f.write_str(text),
             Value::Keyword(word) => f.write_str(word),
-            Value::Array(items) => write!(f, "[{}]", Vec::from_iter(items.iter().map(Value::to_string)).join(", ")),
+            Value::Array(items) => write!(
+                f,
+                "[{}]",
+                Vec::from_iter(items.iter().map(Value::to_string)).join(", ")
+            ),
         }
     }
 }

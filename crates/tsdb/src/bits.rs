@@ -24,8 +24,13 @@ impl<'a> Bits<'a> {
     /// Reads up to 64 bits.
     pub fn take(&mut self, width: u32) -> Result<u64> {
         let end = self.position + width as usize;
-        let bytes = self.bytes.get(self.position / 8..end.div_ceil(8)).ok_or(TRUNCATED)?;
-        let all = bytes.iter().fold(0u128, |all, byte| all << 8 | u128::from(*byte));
+        let bytes = self
+            .bytes
+            .get(self.position / 8..end.div_ceil(8))
+            .ok_or(TRUNCATED)?;
+        let all = bytes
+            .iter()
+            .fold(0u128, |all, byte| all << 8 | u128::from(*byte));
         self.position = end;
         Ok((all >> (end.next_multiple_of(8) - end) & ((1 << width) - 1)) as u64)
     }
@@ -42,7 +47,11 @@ impl<'a> Bits<'a> {
     /// Reads a signed number. Unlike in two's complement, a one followed by zeros is positive.
     pub fn signed(&mut self, width: u32) -> Result<i64> {
         let value = self.take(width)? as i64;
-        Ok(if (1..64).contains(&width) && value > 1 << (width - 1) { value - (1 << width) } else { value })
+        Ok(if (1..64).contains(&width) && value > 1 << (width - 1) {
+            value - (1 << width)
+        } else {
+            value
+        })
     }
 
     pub fn float(&mut self) -> Result<f64> {
@@ -60,7 +69,8 @@ impl<'a> Bits<'a> {
     }
 
     pub fn varint(&mut self) -> Result<i64> {
-        self.uvarint().map(|zigzag| (zigzag >> 1) as i64 ^ -((zigzag & 1) as i64))
+        self.uvarint()
+            .map(|zigzag| (zigzag >> 1) as i64 ^ -((zigzag & 1) as i64))
     }
 
     pub fn uvarint(&mut self) -> Result<u64> {
@@ -78,7 +88,9 @@ impl<'a> Bits<'a> {
     /// Reads a length, and that many bytes. The stream must be at a byte boundary.
     pub fn text(&mut self) -> Result<&'a [u8]> {
         let length = self.uvarint()? as usize;
-        let text = self.bytes[self.position / 8..].get(..length).ok_or(TRUNCATED)?;
+        let text = self.bytes[self.position / 8..]
+            .get(..length)
+            .ok_or(TRUNCATED)?;
         self.position += length * 8;
         Ok(text)
     }

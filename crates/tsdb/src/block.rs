@@ -49,7 +49,8 @@ impl Meta {
     /// Reads the file from a block's directory.
     pub fn read(dir: &Path) -> Result<Self> {
         in_file("meta.json", || {
-            let meta: Meta = serde_json::from_reader(BufReader::new(File::open(dir.join("meta.json"))?))?;
+            let meta: Meta =
+                serde_json::from_reader(BufReader::new(File::open(dir.join("meta.json"))?))?;
             if meta.version != 1 {
                 return Err(Error::Unsupported("format version", meta.version));
             }
@@ -62,7 +63,11 @@ impl Meta {
 
     /// Returns the ids of the blocks that this block replaces.
     pub fn parents(&self) -> impl Iterator<Item = &String> {
-        self.compaction.parents.iter().map(|parent| &parent.ulid).filter(|ulid| **ulid != self.ulid)
+        self.compaction
+            .parents
+            .iter()
+            .map(|parent| &parent.ulid)
+            .filter(|ulid| **ulid != self.ulid)
     }
 
     /// Returns the external labels that Thanos has recorded. They are not in the index.
@@ -88,7 +93,12 @@ impl Block {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(Tombstones::default()),
             file => Tombstones::read(file?),
         })?;
-        Ok(Block { dir: dir.into(), index, tombstones, chunks: None })
+        Ok(Block {
+            dir: dir.into(),
+            index,
+            tombstones,
+            chunks: None,
+        })
     }
 
     /// Returns the block's index.
@@ -102,15 +112,27 @@ impl Block {
     }
 
     /// Calls `emit` with each sample of a chunk, except for deleted samples.
-    pub fn read(&mut self, series: &Series, chunk: &ChunkRef, mut emit: impl FnMut(Point)) -> Result<()> {
+    pub fn read(
+        &mut self,
+        series: &Series,
+        chunk: &ChunkRef,
+        mut emit: impl FnMut(Point),
+    ) -> Result<()> {
         let name = format!("chunks/{:06}", (chunk.position >> 32) + 1);
         in_file(&name, || {
             let open = match self.chunks.take() {
                 Some(open) if open.0 == name => open,
-                _ => (name.clone(), CheckedFile::open(File::open(self.dir.join(&name))?, CHUNKS_MAGIC, 1)?),
+                _ => (
+                    name.clone(),
+                    CheckedFile::open(File::open(self.dir.join(&name))?, CHUNKS_MAGIC, 1)?,
+                ),
             };
             // The length of a chunk does not count the byte that names its encoding.
-            let bytes = self.chunks.insert(open).1.entry(chunk.position & 0xffff_ffff, 1)?;
+            let bytes = self
+                .chunks
+                .insert(open)
+                .1
+                .entry(chunk.position & 0xffff_ffff, 1)?;
             let deleted = self.tombstones.of(series.id);
             chunk::decode(&bytes, |point| {
                 if !deleted.iter().any(|range| range.contains(&point.time())) {

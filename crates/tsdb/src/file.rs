@@ -5,7 +5,8 @@ use std::io::{BufReader, Read, Seek, SeekFrom};
 use crate::bits::Bits;
 use crate::{Error, Result, TRUNCATED};
 
-/// The limit for a chunk or a series entry, so that a damaged length cannot use much memory. Real ones have kilobytes.
+/// The limit for a chunk or a series entry, so that a damaged length cannot use much memory. Real
+/// ones have kilobytes.
 const MAX_ENTRY_BYTES: u64 = 16 << 20;
 
 pub(crate) struct CheckedFile<R> {
@@ -19,7 +20,11 @@ impl<R: Read + Seek> CheckedFile<R> {
     /// Checks the magic number and the format version at the start of the file.
     pub fn open(mut reader: R, magic: u32, version: u8) -> Result<Self> {
         let length = reader.seek(SeekFrom::End(0))?;
-        let mut file = CheckedFile { reader: BufReader::new(reader), position: None, length };
+        let mut file = CheckedFile {
+            reader: BufReader::new(reader),
+            position: None,
+            length,
+        };
         let header = file.bytes(0, 5)?;
         if header[..4] != magic.to_be_bytes() {
             return Err(Error::Damaged("the magic number is wrong"));
@@ -49,7 +54,8 @@ impl<R: Read + Seek> CheckedFile<R> {
         self.checked(offset + 4, length)
     }
 
-    /// Reads an entry, which starts with its length as a varint. The length leaves out `uncounted` bytes.
+    /// Reads an entry, which starts with its length as a varint. The length leaves out `uncounted`
+    /// bytes.
     pub fn entry(&mut self, offset: u64, uncounted: u64) -> Result<Vec<u8>> {
         let header = self.bytes(offset, 5)?;
         let mut header = Bits::new(&header);
@@ -62,7 +68,10 @@ impl<R: Read + Seek> CheckedFile<R> {
 
     /// Reads bytes that have no checksum of their own.
     pub fn bytes(&mut self, offset: u64, length: u64) -> Result<Vec<u8>> {
-        let end = offset.checked_add(length).filter(|end| *end <= self.length).ok_or(TRUNCATED)?;
+        let end = offset
+            .checked_add(length)
+            .filter(|end| *end <= self.length)
+            .ok_or(TRUNCATED)?;
         match self.position.take() {
             // A relative seek keeps the buffer.
             Some(position) => self.reader.seek_relative(offset as i64 - position as i64)?,

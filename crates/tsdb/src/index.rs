@@ -44,20 +44,31 @@ impl<R: Read + Seek> Index<R> {
     /// Reads the label texts and the list of all series.
     pub fn open(reader: R) -> Result<Self> {
         let mut file = CheckedFile::open(reader, MAGIC, 2)?;
-        let contents = file.checked(file.length.checked_sub(CONTENTS_BYTES + 4).ok_or(TRUNCATED)?, CONTENTS_BYTES)?;
+        let contents = file.checked(
+            file.length
+                .checked_sub(CONTENTS_BYTES + 4)
+                .ok_or(TRUNCATED)?,
+            CONTENTS_BYTES,
+        )?;
         let offset = |section: usize| Bits::new(&contents[section * 8..]).take(64);
 
         let table = file.table(offset(0)?)?;
         let mut table = Bits::new(&table);
-        let symbols = (0..table.take(32)?).map(|_| table.text().map(Box::from)).collect::<Result<_>>()?;
+        let symbols = (0..table.take(32)?)
+            .map(|_| table.text().map(Box::from))
+            .collect::<Result<_>>()?;
 
-        // The postings offset table starts with its length and count. Its first entry has two empty texts as its key,
-        // and points to the list of all series.
+        // The postings offset table starts with its length and count. Its first entry has two empty
+        // texts as its key, and points to the list of all series.
         let first = file.bytes(offset(5)?.saturating_add(8), 13)?;
-        let first = first.strip_prefix(&[2, 0, 0]).ok_or(Error::Damaged("the list of all series is missing"))?;
+        let first = first
+            .strip_prefix(&[2, 0, 0])
+            .ok_or(Error::Damaged("the list of all series is missing"))?;
         let table = file.table(Bits::new(first).uvarint()?)?;
         let mut table = Bits::new(&table);
-        let ids = (0..table.take(32)?).map(|_| Ok(table.take(32)? as u32)).collect::<Result<_>>()?;
+        let ids = (0..table.take(32)?)
+            .map(|_| Ok(table.take(32)? as u32))
+            .collect::<Result<_>>()?;
         Ok(Index { file, symbols, ids })
     }
 
@@ -66,7 +77,8 @@ impl<R: Read + Seek> Index<R> {
         self.ids.len()
     }
 
-    /// Reads a series. `number` must be below [`Self::series_count`]. A damaged entry does not affect other entries.
+    /// Reads a series. `number` must be below [`Self::series_count`]. A damaged entry does not
+    /// affect other entries.
     pub fn series(&mut self, number: usize) -> Result<Series> {
         let id = u64::from(self.ids[number]);
         let entry = self.file.entry(id * SERIES_ALIGNMENT, 0)?;
@@ -74,15 +86,27 @@ impl<R: Read + Seek> Index<R> {
         let labels: Vec<_> = (0..entry.uvarint()?)
             .map(|_| Ok([entry.uvarint()? as usize, entry.uvarint()? as usize]))
             .collect::<Result<_>>()?;
-        if labels.as_flattened().iter().any(|symbol| *symbol >= self.symbols.len()) {
+        if labels
+            .as_flattened()
+            .iter()
+            .any(|symbol| *symbol >= self.symbols.len())
+        {
             return Err(Error::Damaged("a label is not in the symbol table"));
         }
         let (mut chunks, mut chunk) = (Vec::new(), ChunkRef::default());
         for number in 0..entry.uvarint()? {
-            let gap = if number == 0 { entry.varint()? } else { entry.uvarint()? as i64 };
+            let gap = if number == 0 {
+                entry.varint()?
+            } else {
+                entry.uvarint()? as i64
+            };
             chunk.min_time = chunk.max_time.wrapping_add(gap);
             chunk.max_time = chunk.min_time.wrapping_add_unsigned(entry.uvarint()?);
-            let distance = if number == 0 { entry.uvarint()? } else { entry.varint()? as u64 };
+            let distance = if number == 0 {
+                entry.uvarint()?
+            } else {
+                entry.varint()? as u64
+            };
             chunk.position = chunk.position.wrapping_add(distance);
             chunks.push(chunk);
         }
@@ -91,6 +115,9 @@ impl<R: Read + Seek> Index<R> {
 
     /// Returns the label names and values of a series from this index. They may be invalid UTF-8.
     pub fn labels(&self, series: &Series) -> impl Iterator<Item = (&[u8], &[u8])> {
-        series.labels.iter().map(|[name, value]| (&*self.symbols[*name], &*self.symbols[*value]))
+        series
+            .labels
+            .iter()
+            .map(|[name, value]| (&*self.symbols[*name], &*self.symbols[*value]))
     }
 }

@@ -1,7 +1,8 @@
 //! Reads the blocks of Prometheus' own database (TSDB), so that they can be imported.
 //!
-//! Prometheus documents the formats in `tsdb/docs/format`. The reader verifies the checksum of each part that it uses.
-//! It keeps a block's label texts, series ids and tombstones in memory, and reads series and chunks one at a time.
+//! Prometheus documents the formats in `tsdb/docs/format`. The reader verifies the checksum of each
+//! part that it uses. It keeps a block's label texts, series ids and tombstones in memory, and
+//! reads series and chunks one at a time.
 //!
 //! The crate `rusty-chunkenc` is no replacement, because it decodes only XOR chunks.
 

@@ -1,5 +1,8 @@
 //! Decoded samples. They are messages of remote write 2.0, so they can be sent without conversion.
-#![allow(missing_docs, reason = "the remote write specification defines the fields")]
+#![allow(
+    missing_docs,
+    reason = "the remote write specification defines the fields"
+)]
 
 use prost::Message;
 

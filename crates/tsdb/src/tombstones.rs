@@ -22,7 +22,10 @@ impl Tombstones {
         let entries = file.checked(5, file.length.checked_sub(9).ok_or(TRUNCATED)?)?;
         let (mut entries, mut all) = (Bits::new(&entries), Self::default());
         while entries.left() > 0 {
-            all.0.entry(entries.uvarint()?).or_default().push(entries.varint()?..=entries.varint()?);
+            all.0
+                .entry(entries.uvarint()?)
+                .or_default()
+                .push(entries.varint()?..=entries.varint()?);
         }
         Ok(all)
     }

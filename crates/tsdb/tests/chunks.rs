@@ -1,4 +1,5 @@
-//! Decodes chunks that Prometheus 3 encoded. `tests/tests/moving_in` tests whole blocks with a running Prometheus.
+//! Decodes chunks that Prometheus 3 encoded. `tests/tests/moving_in` tests whole blocks with a
+//! running Prometheus.
 
 use bonghwa_tsdb::chunk::decode;
 use bonghwa_tsdb::{Histogram, Point, Sample};
@@ -16,7 +17,10 @@ fn chunks_give_back_their_samples() {
             let expected = &fields.next().unwrap()[..];
             match point {
                 // Compare bytes, because a stale marker is a NaN.
-                Point::Float(got) => assert_eq!(got.encode_to_vec(), Sample::decode(expected).unwrap().encode_to_vec()),
+                Point::Float(got) => assert_eq!(
+                    got.encode_to_vec(),
+                    Sample::decode(expected).unwrap().encode_to_vec()
+                ),
                 Point::Histogram(got) => assert_eq!(*got, Histogram::decode(expected).unwrap()),
             }
         })
@@ -31,7 +35,11 @@ fn a_truncated_chunk_is_an_error() {
         let chunk = hex::decode(line.split(' ').next().unwrap()).unwrap();
         // The last byte may be only padding.
         for length in 0..chunk.len() - 1 {
-            assert!(decode(&chunk[..length], drop).is_err(), "{length} of {} bytes", chunk.len());
+            assert!(
+                decode(&chunk[..length], drop).is_err(),
+                "{length} of {} bytes",
+                chunk.len()
+            );
         }
     }
 }
@@ -39,5 +47,8 @@ fn a_truncated_chunk_is_an_error() {
 #[test]
 fn an_unknown_encoding_is_named() {
     let error = decode(&[255, 0, 0], drop).unwrap_err().to_string();
-    assert!(error.contains("chunk encoding 255 is not supported"), "{error}");
+    assert!(
+        error.contains("chunk encoding 255 is not supported"),
+        "{error}"
+    );
 }

@@ -1,4 +1,5 @@
-//! Decodes OTLP's AnyValue and KeyValue. Scalars borrow from the request, while arrays and maps are copied.
+//! Decodes OTLP's AnyValue and KeyValue. Scalars borrow from the request, while arrays and maps are
+//! copied.
 
 use std::collections::HashMap;
 
@@ -10,8 +11,8 @@ use crate::fault::{Fault, Result};
 use crate::schema::{any_value, array_value, key_value, kvlist};
 use crate::{AttributeLimits, DecodeOptions};
 
-/// An OTLP `AnyValue` whose strings, arrays and maps are still raw bytes. If the message sets several fields, the last
-/// one wins.
+/// An OTLP `AnyValue` whose strings, arrays and maps are still raw bytes. If the message sets
+/// several fields, the last one wins.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Any<'a> {
     Null,
@@ -73,10 +74,12 @@ fn any_slow(bytes: &[u8]) -> Result<Any<'_>> {
     Ok(value)
 }
 
-/// Reads a `KeyValue` message, and returns its key and value. The key is not yet validated as UTF-8.
+/// Reads a `KeyValue` message, and returns its key and value. The key is not yet validated as
+/// UTF-8.
 #[inline(always)]
 pub(crate) fn pair(bytes: &[u8]) -> Result<(&[u8], Any<'_>)> {
-    // Fast path for the usual encoding: the key comes before the value, and both are shorter than 128 bytes.
+    // Fast path for the usual encoding: the key comes before the value, and both are shorter than
+    // 128 bytes.
     if let [0x0a, key_len, rest @ ..] = bytes
         && *key_len < 0x80
         && let Some((key, [0x12, value_len, value @ ..])) = rest.split_at_checked(*key_len as usize)
@@ -110,7 +113,8 @@ pub(crate) fn named(fault: Box<Fault>, key: &[u8]) -> Box<Fault> {
     fault.under(format!("[{key:?}]"))
 }
 
-/// Copies a value out of the request. `depth` is the number of arrays and maps that enclose the value.
+/// Copies a value out of the request. `depth` is the number of arrays and maps that enclose the
+/// value.
 pub(crate) fn owned(value: Any<'_>, depth: usize, options: &DecodeOptions) -> Result<Value> {
     Ok(match value {
         Any::Null => Value::Null,
@@ -123,7 +127,10 @@ pub(crate) fn owned(value: Any<'_>, depth: usize, options: &DecodeOptions) -> Re
             return Err(Fault::rejected(
                 Reason::TooDeep,
                 "",
-                format!("is nested more than {} levels deep: flatten it", options.max_depth),
+                format!(
+                    "is nested more than {} levels deep: flatten it",
+                    options.max_depth
+                ),
             ));
         }
         Any::Array(bytes) => {
@@ -186,10 +193,14 @@ impl Entries {
 
     fn place(&self, key: &str) -> Option<usize> {
         let few = self.list.len().min(Self::FEW);
-        self.list[..few].iter().position(|(k, _)| k == key).or_else(|| self.places.get(key).copied())
+        self.list[..few]
+            .iter()
+            .position(|(k, _)| k == key)
+            .or_else(|| self.places.get(key).copied())
     }
 
-    /// Adds an attribute, for example of a resource or scope. Fails if it exceeds the attribute limits.
+    /// Adds an attribute, for example of a resource or scope. Fails if it exceeds the attribute
+    /// limits.
     pub fn add_attribute(&mut self, bytes: &[u8], options: &DecodeOptions) -> Result<()> {
         let (key, value) = pair(bytes)?;
         let limits = &options.attributes;
@@ -212,26 +223,49 @@ impl Entries {
 
 #[cold]
 pub(crate) fn too_many(limits: &AttributeLimits) -> Box<Fault> {
-    let AttributeLimits { count, settings: [setting, ..], .. } = limits;
-    let text = format!("has more than {count} entries: send fewer{}", or_raise(setting));
+    let AttributeLimits {
+        count,
+        settings: [setting, ..],
+        ..
+    } = limits;
+    let text = format!(
+        "has more than {count} entries: send fewer{}",
+        or_raise(setting)
+    );
     Fault::rejected(Reason::TooManyAttributes, "", text)
 }
 
 #[cold]
 pub(crate) fn key_too_long(key: &[u8], limits: &AttributeLimits) -> Box<Fault> {
-    let AttributeLimits { key_bytes, settings: [_, setting, _], .. } = limits;
+    let AttributeLimits {
+        key_bytes,
+        settings: [_, setting, _],
+        ..
+    } = limits;
     let (len, raise) = (key.len(), or_raise(setting));
-    let text = format!("has a key of {len} bytes: at most {key_bytes} are allowed; shorten it{raise}");
+    let text =
+        format!("has a key of {len} bytes: at most {key_bytes} are allowed; shorten it{raise}");
     named(Fault::rejected(Reason::KeyTooLong, "", text), key)
 }
 
 #[cold]
 pub(crate) fn value_too_long(len: usize, limits: &AttributeLimits) -> Box<Fault> {
-    let AttributeLimits { value_bytes, settings: [.., setting], .. } = limits;
-    let text = format!("has {len} bytes: at most {value_bytes} are allowed; shorten it{}", or_raise(setting));
+    let AttributeLimits {
+        value_bytes,
+        settings: [.., setting],
+        ..
+    } = limits;
+    let text = format!(
+        "has {len} bytes: at most {value_bytes} are allowed; shorten it{}",
+        or_raise(setting)
+    );
     Fault::rejected(Reason::ValueTooLong, "", text)
 }
 
 fn or_raise(setting: &str) -> String {
-    if setting.is_empty() { String::new() } else { format!(", or have {setting} raised") }
+    if setting.is_empty() {
+        String::new()
+    } else {
+        format!(", or have {setting} raised")
+    }
 }

@@ -14,11 +14,18 @@ pub enum Format {
 impl Format {
     /// Reads a Content-Type header; parameters such as `charset` are ignored.
     pub fn parse(header: &str) -> Result<Format, WireError> {
-        let name = header.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
+        let name = header
+            .split(';')
+            .next()
+            .unwrap_or_default()
+            .trim()
+            .to_ascii_lowercase();
         match name.as_str() {
             "application/x-protobuf" | "application/protobuf" => Ok(Format::Protobuf),
             "application/json" => Ok(Format::Json),
-            _ => Err(WireError::UnsupportedMediaType(header.chars().take(100).collect())),
+            _ => Err(WireError::UnsupportedMediaType(
+                header.chars().take(100).collect(),
+            )),
         }
     }
 
@@ -48,7 +55,12 @@ mod tests {
             assert_eq!(found.as_ref().ok(), expected.as_ref(), "{header}");
             if let Err(error) = found {
                 assert_eq!(error.status(), 415);
-                assert!(error.to_string().contains("application/x-protobuf or application/json"), "{error}");
+                assert!(
+                    error
+                        .to_string()
+                        .contains("application/x-protobuf or application/json"),
+                    "{error}"
+                );
             }
         }
     }

@@ -15,7 +15,11 @@ impl<'a> Cursor<'a> {
     /// Creates a cursor at the start of a message.
     #[inline(always)]
     pub fn new(bytes: &'a [u8], message: &'static Message) -> Self {
-        Cursor { rest: bytes, tag: 0, message }
+        Cursor {
+            rest: bytes,
+            tag: 0,
+            message,
+        }
     }
 
     /// Returns whether the message has unread fields.
@@ -107,7 +111,11 @@ impl<'a> Cursor<'a> {
     #[inline(always)]
     pub fn enumeration(&mut self, last: u8) -> Result<u8> {
         let number = self.varint()?;
-        Ok(if number <= u64::from(last) { number as u8 } else { 0 })
+        Ok(if number <= u64::from(last) {
+            number as u8
+        } else {
+            0
+        })
     }
 
     /// Reads a zigzag-coded 32-bit integer.
@@ -134,8 +142,8 @@ impl<'a> Cursor<'a> {
         utf8(bytes).map_err(|f| f.under(self.name()))
     }
 
-    /// Reads a log record's trace or span id. An invalid id is counted and treated as absent, as OTLP's `logs.proto`
-    /// requires.
+    /// Reads a log record's trace or span id. An invalid id is counted and treated as absent, as
+    /// OTLP's `logs.proto` requires.
     #[inline(always)]
     pub fn id_or_none<const N: usize>(&mut self, invalid: &mut u64) -> Result<[u8; N]> {
         let bytes = self.bytes()?;
@@ -145,7 +153,8 @@ impl<'a> Cursor<'a> {
         }))
     }
 
-    /// Reads a trace or span id, which must be empty or `N` bytes long. All zeros mean that there is no id.
+    /// Reads a trace or span id, which must be empty or `N` bytes long. All zeros mean that there
+    /// is no id.
     #[inline(always)]
     pub fn id<const N: usize>(&mut self) -> Result<[u8; N]> {
         let bytes = self.bytes()?;
@@ -154,7 +163,11 @@ impl<'a> Cursor<'a> {
             Err(_) if bytes.is_empty() => Ok([0; N]),
             Err(_) => Err(self.reject(
                 Reason::InvalidId,
-                format!("has {} bytes ({}): {N} or none are allowed", bytes.len(), shown_hex(bytes)),
+                format!(
+                    "has {} bytes ({}): {N} or none are allowed",
+                    bytes.len(),
+                    shown_hex(bytes)
+                ),
             )),
         }
     }
@@ -164,7 +177,8 @@ impl<'a> Cursor<'a> {
     pub fn skip(&mut self) -> Result<()> {
         if let Some(field) = self.message.field(self.tag >> 3) {
             let (found, expected) = (self.tag & 7, field.kind.wire());
-            // Protobuf allows a list of numbers to be packed or unpacked, so accept both wire types.
+            // Protobuf allows a list of numbers to be packed or unpacked, so accept both wire
+            // types.
             let is_packed = field.repeated && found == 2;
             if found != expected && !is_packed {
                 return Err(self.malformed(format!(
@@ -207,7 +221,10 @@ impl<'a> Cursor<'a> {
 
     #[cold]
     fn cut(&self, wanted: u64) -> Box<Fault> {
-        self.malformed(format!("is cut short: {wanted} bytes announced, {} left", self.rest.len()))
+        self.malformed(format!(
+            "is cut short: {wanted} bytes announced, {} left",
+            self.rest.len()
+        ))
     }
 }
 
@@ -223,9 +240,13 @@ pub(crate) fn utf8(bytes: &[u8]) -> Result<&str> {
 /// Builds the error for text that is not UTF-8.
 #[cold]
 pub(crate) fn not_utf8(bytes: &[u8]) -> Box<Fault> {
-    let at = std::str::from_utf8(bytes).err().map_or(0, |e| e.valid_up_to());
-    let text =
-        format!("is not UTF-8 from its byte {at} on ({}): send valid text, or a bytes_value", shown_hex(&bytes[at..]));
+    let at = std::str::from_utf8(bytes)
+        .err()
+        .map_or(0, |e| e.valid_up_to());
+    let text = format!(
+        "is not UTF-8 from its byte {at} on ({}): send valid text, or a bytes_value",
+        shown_hex(&bytes[at..])
+    );
     Fault::rejected(Reason::InvalidUtf8, "", text)
 }
 
@@ -238,8 +259,15 @@ pub(crate) fn shown_hex(bytes: &[u8]) -> String {
 }
 
 fn wire_name(wire: u32) -> &'static str {
-    ["varint", "64 bits", "length-delimited", "group", "end of group", "32 bits"]
-        .get(wire as usize)
-        .copied()
-        .unwrap_or("invalid")
+    [
+        "varint",
+        "64 bits",
+        "length-delimited",
+        "group",
+        "end of group",
+        "32 bits",
+    ]
+    .get(wire as usize)
+    .copied()
+    .unwrap_or("invalid")
 }

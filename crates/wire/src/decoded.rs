@@ -12,11 +12,13 @@ pub struct Decoded {
     pub batch: Batch,
     /// The number of rejected log records, metric points or spans.
     pub rejected: u64,
-    /// The rejections, grouped by reason. The reasons are in the order in which they first occurred.
+    /// The rejections, grouped by reason. The reasons are in the order in which they first
+    /// occurred.
     pub reasons: Vec<Rejection>,
     /// The number of attribute values that were cut to [`crate::AttributeLimits::value_bytes`].
     pub cut_values: u64,
-    /// The number of trace and span ids that were removed from log records because of a wrong length.
+    /// The number of trace and span ids that were removed from log records because of a wrong
+    /// length.
     pub dropped_ids: u64,
 }
 
@@ -102,13 +104,18 @@ impl Reason {
 }
 
 impl Decoded {
-    /// Counts the records whose timestamp seems to have the wrong unit. A time after 2001 in seconds, milliseconds or
-    /// microseconds falls in January 1970 when it is read as nanoseconds.
+    /// Counts the records whose timestamp seems to have the wrong unit. A time after 2001 in
+    /// seconds, milliseconds or microseconds falls in January 1970 when it is read as nanoseconds.
     pub fn in_1970(&self) -> u64 {
-        self.batch.times().iter().filter(|time| (1_000_000_000..2_678_400_000_000_000).contains(*time)).count() as u64
+        self.batch
+            .times()
+            .iter()
+            .filter(|time| (1_000_000_000..2_678_400_000_000_000).contains(*time))
+            .count() as u64
     }
 
-    /// Returns the text of `partial_success.error_message`. Empty if everything was accepted unchanged.
+    /// Returns the text of `partial_success.error_message`. Empty if everything was accepted
+    /// unchanged.
     pub fn message(&self) -> String {
         let unit = match self.batch.signal() {
             Signal::Logs => "log records",
@@ -128,7 +135,10 @@ impl Decoded {
             text.push_str(". ");
         }
         if self.cut_values > 0 {
-            text.push_str(&format!("{} attribute values were cut to the length that is allowed. ", self.cut_values));
+            text.push_str(&format!(
+                "{} attribute values were cut to the length that is allowed. ",
+                self.cut_values
+            ));
         }
         if self.dropped_ids > 0 {
             text.push_str(&format!(
@@ -158,7 +168,8 @@ pub(crate) struct Tally {
 }
 
 impl Tally {
-    /// Counts `count` records as rejected. If the error affects the whole request, it returns the error instead.
+    /// Counts `count` records as rejected. If the error affects the whole request, it returns the
+    /// error instead.
     #[cold]
     pub fn reject(&mut self, fault: Box<Fault>, count: u64) -> crate::fault::Result<()> {
         let FaultKind::Rejected(reason) = fault.kind else {
@@ -170,7 +181,11 @@ impl Tally {
         self.rejected += count;
         match self.reasons.iter_mut().find(|r| r.reason == reason) {
             Some(known) => known.count += count,
-            None => self.reasons.push(Rejection { reason, count, message: format!("{} {}", fault.path, fault.text) }),
+            None => self.reasons.push(Rejection {
+                reason,
+                count,
+                message: format!("{} {}", fault.path, fault.text),
+            }),
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
-//! Shared code for the metrics that are derived from spans. Spans are grouped by a key, such as an operation or a pair
-//! of services. [`Counters`] holds the counters and histograms of one group. [`rows`] writes them as Prometheus series,
-//! using the mapping in [`bonghwa_model::prometheus`].
+//! Shared code for the metrics that are derived from spans. Spans are grouped by a key, such as an
+//! operation or a pair of services. [`Counters`] holds the counters and histograms of one group.
+//! [`rows`] writes them as Prometheus series, using the mapping in [`bonghwa_model::prometheus`].
 
 use std::hash::Hash;
 
@@ -13,16 +13,19 @@ use bonghwa_model::spans::SpanBatch;
 
 use crate::series;
 
-/// The label that says which node counted the spans. Each node counts only the spans that it received.
+/// The label that says which node counted the spans. Each node counts only the spans that it
+/// received.
 pub const INSTANCE: &str = "__metrics_gen_instance";
 
 /// The counters and histograms of one group of spans, such as an operation or a pair of services.
 pub trait Counters: Send + 'static {
     /// Identifies a group of spans that are counted together.
     type Key: Clone + Ord + Hash + Send + Sync + 'static;
-    /// The name of this set of metrics in log messages. Stored batch ids are derived from it, so never change it.
+    /// The name of this set of metrics in log messages. Stored batch ids are derived from it, so
+    /// never change it.
     const WHAT: &'static str;
-    /// The names of the metrics that are written. A histogram's `_bucket`, `_sum` and `_count` must be adjacent.
+    /// The names of the metrics that are written. A histogram's `_bucket`, `_sum` and `_count` must
+    /// be adjacent.
     const METRICS: &'static [&'static str];
     /// The maximum number of series that one group of spans produces.
     const SERIES: usize;
@@ -39,7 +42,8 @@ pub trait Counters: Send + 'static {
     /// Clears the exemplars after they were written.
     fn forget_exemplars(&mut self);
 
-    /// Writes the counters as series. An implementation must first set their labels with [`Series::of`].
+    /// Writes the counters as series. An implementation must first set their labels with
+    /// [`Series::of`].
     fn write(&self, key: &Self::Key, series: &mut Series<'_>);
 }
 
@@ -66,7 +70,9 @@ impl Exemplar {
     pub fn of(batch: &SpanBatch, row: usize) -> Self {
         Exemplar {
             time: batch.end_time[row],
-            nanos: batch.end_time[row].saturating_sub(batch.start_time[row]).max(0) as u64,
+            nanos: batch.end_time[row]
+                .saturating_sub(batch.start_time[row])
+                .max(0) as u64,
             trace_id: batch.trace_id[row],
             span_id: batch.span_id[row],
         }
@@ -79,13 +85,18 @@ pub(crate) struct Histogram<const N: usize> {
     pub nanos: u128,
     /// The number of spans in each bucket.
     pub buckets: [u64; N],
-    /// The exemplar of each bucket: the newest span that fell into it since the metrics were last written.
+    /// The exemplar of each bucket: the newest span that fell into it since the metrics were last
+    /// written.
     pub exemplars: [Option<Exemplar>; N],
 }
 
 impl<const N: usize> Default for Histogram<N> {
     fn default() -> Self {
-        Histogram { nanos: 0, buckets: [0; N], exemplars: [None; N] }
+        Histogram {
+            nanos: 0,
+            buckets: [0; N],
+            exemplars: [None; N],
+        }
     }
 }
 
@@ -95,7 +106,9 @@ impl<const N: usize> Histogram<N> {
     }
 
     pub fn observe(&mut self, bounds: &Bounds<N>, span: Exemplar) {
-        let bucket = bounds.millis.partition_point(|end| end * 1_000_000 < span.nanos);
+        let bucket = bounds
+            .millis
+            .partition_point(|end| end * 1_000_000 < span.nanos);
         self.nanos += u128::from(span.nanos);
         self.buckets[bucket] += 1;
         self.exemplars[bucket] = Some(span);
@@ -124,8 +137,8 @@ pub struct KeySnapshot<'a, C: Counters> {
     pub counts: &'a C,
     /// When counting began, in Unix nanoseconds.
     pub since: i64,
-    /// If set, a zero sample is written at this time (Unix nanoseconds), so that queries see the first counts as an
-    /// increase.
+    /// If set, a zero sample is written at this time (Unix nanoseconds), so that queries see the
+    /// first counts as an increase.
     pub zero: Option<i64>,
     /// Whether to end the group's series, because the group has received no spans for too long.
     pub ends: bool,
@@ -138,7 +151,14 @@ pub fn rows<'a, C: Counters>(
     time: i64,
 ) -> MetricBatch {
     let mut series = Series::new(C::METRICS, instance, time);
-    for KeySnapshot { key, counts, since, zero, ends } in told {
+    for KeySnapshot {
+        key,
+        counts,
+        since,
+        zero,
+        ends,
+    } in told
+    {
         (series.since, series.zero, series.ends) = (since, zero.filter(|_| !ends), ends);
         counts.write(key, &mut series);
         let rows = series.batch.rows() as u32;
@@ -170,24 +190,51 @@ pub struct Series<'a> {
 impl<'a> Series<'a> {
     fn new(names: &[&str], instance: &'a str, time: i64) -> Self {
         let mut batch = MetricBatch::default();
-        batch.metrics.extend(names.iter().map(|name| Metric { name: (*name).to_owned(), ..Default::default() }));
+        batch.metrics.extend(names.iter().map(|name| Metric {
+            name: (*name).to_owned(),
+            ..Default::default()
+        }));
         batch.common.scopes.push(scope());
         let sender = series::sender(&Resource::default(), &batch.common.scopes[0]);
-        let metrics = batch.metrics.iter().map(|metric| series::metric(sender, metric)).collect();
+        let metrics = batch
+            .metrics
+            .iter()
+            .map(|metric| series::metric(sender, metric))
+            .collect();
         let time = to_millis(time);
         let (since, zero, ends, resource, labels, le) = (0, None, false, 0, Vec::new(), 0);
-        Series { batch, metrics, instance, time, since, zero, ends, resource, labels, le }
+        Series {
+            batch,
+            metrics,
+            instance,
+            time,
+            since,
+            zero,
+            ends,
+            resource,
+            labels,
+            le,
+        }
     }
 
-    /// Sets the service and labels for the next series. The labels must be sorted by name. Empty ones are omitted.
+    /// Sets the service and labels for the next series. The labels must be sorted by name. Empty
+    /// ones are omitted.
     pub(crate) fn of(&mut self, service: &str, labels: &[(&str, &str)]) {
         let resources = &mut self.batch.common.resources;
-        if resources.last().is_none_or(|last| last.service_name != service) {
+        if resources
+            .last()
+            .is_none_or(|last| last.service_name != service)
+        {
             resources.push(resource("", "", service));
         }
         self.resource = resources.len() as u32 - 1;
         let instance = [(INSTANCE, self.instance)];
-        let labels = || instance.iter().chain(labels).filter(|(_, value)| !value.is_empty());
+        let labels = || {
+            instance
+                .iter()
+                .chain(labels)
+                .filter(|(_, value)| !value.is_empty())
+        };
         self.le = labels().filter(|(name, _)| *name < "le").count();
         self.labels.clear();
         for (name, value) in labels() {
@@ -201,8 +248,14 @@ impl<'a> Series<'a> {
         self.row(metric, None, value, None);
     }
 
-    /// Writes a histogram's series. `metric` is the index of its `_bucket` name in `Counters::METRICS`.
-    pub(crate) fn histogram<const N: usize>(&mut self, metric: usize, bounds: &Bounds<N>, told: &Histogram<N>) {
+    /// Writes a histogram's series. `metric` is the index of its `_bucket` name in
+    /// `Counters::METRICS`.
+    pub(crate) fn histogram<const N: usize>(
+        &mut self,
+        metric: usize,
+        bounds: &Bounds<N>,
+        told: &Histogram<N>,
+    ) {
         let mut sum = 0;
         for (at, (spans, exemplar)) in told.buckets.iter().zip(&told.exemplars).enumerate() {
             sum += spans;
@@ -219,10 +272,15 @@ impl<'a> Series<'a> {
         let labels = || before.iter().chain(le.iter()).chain(behind);
         let hash = labels().fold(0u128, |sum, (_, _, hash)| sum.wrapping_add(*hash));
         let series = series::identity(self.metrics[metric], hash);
-        let value = if self.ends { STALE_NAN } else { value.to_bits() };
+        let value = if self.ends {
+            STALE_NAN
+        } else {
+            value.to_bits()
+        };
         let zero = self.zero.map(|zero| (to_millis(zero), 0, Ref::default()));
         for (time, value, exemplars) in zero.into_iter().chain([(self.time, value, exemplar)]) {
-            labels().for_each(|(key, value, _)| self.batch.attributes.push(*key, Kind::Str, value.0));
+            labels()
+                .for_each(|(key, value, _)| self.batch.attributes.push(*key, Kind::Str, value.0));
             self.batch.push_row(MetricRow {
                 metric: metric as u32,
                 series,
@@ -238,11 +296,20 @@ impl<'a> Series<'a> {
 
     fn label(&mut self, key: &str, value: &str) -> Label {
         let number = self.batch.common.keys.id(key);
-        (number, self.batch.common.arena.push(value.as_bytes()), series::text(key, value))
+        (
+            number,
+            self.batch.common.arena.push(value.as_bytes()),
+            series::text(key, value),
+        )
     }
 
     fn exemplar(&mut self, exemplar: &Exemplar) -> Ref {
-        let Exemplar { time, nanos, trace_id, span_id } = exemplar;
+        let Exemplar {
+            time,
+            nanos,
+            trace_id,
+            span_id,
+        } = exemplar;
         let (trace, span) = (hex::encode(trace_id), hex::encode(span_id));
         let seconds = *nanos as f64 / 1e9;
         let text = format!(
@@ -259,7 +326,12 @@ fn to_millis(time: i64) -> i64 {
 
 /// Builds metric metadata. The type is an index into [`bonghwa_model::prometheus::TYPES`].
 pub(crate) fn described(family: &str, metric_type: u8, help: &str, unit: &str) -> Metadata {
-    Metadata { family: family.to_owned(), metric_type, help: help.to_owned(), unit: unit.to_owned() }
+    Metadata {
+        family: family.to_owned(),
+        metric_type,
+        help: help.to_owned(),
+        unit: unit.to_owned(),
+    }
 }
 
 #[cfg(test)]
@@ -273,12 +345,20 @@ pub(crate) mod tests {
             let labels = batch.attributes.row(at, &common.arena).map(|(key, value)| {
                 let mut text = Vec::new();
                 value.write_json(&mut text);
-                format!("{}={}", common.keys.names()[key as usize], String::from_utf8_lossy(&text))
+                format!(
+                    "{}={}",
+                    common.keys.names()[key as usize],
+                    String::from_utf8_lossy(&text)
+                )
             });
             let labels: Vec<String> = labels.collect();
             let value = f64::from_bits(batch.value[at]);
             let name = &batch.metrics[batch.metric[at] as usize].name;
-            format!("{name}{{{}}} {value} @{}", labels.join(","), batch.time[at] / 1_000_000_000)
+            format!(
+                "{name}{{{}}} {value} @{}",
+                labels.join(","),
+                batch.time[at] / 1_000_000_000
+            )
         };
         (0..batch.rows()).map(row).collect()
     }

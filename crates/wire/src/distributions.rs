@@ -16,7 +16,11 @@ const PACKED_BOUNDS: u32 = packed(histogram_point::explicit_bounds);
 const PACKED_EXPONENTIAL: u32 = packed(buckets::bucket_counts);
 
 /// Decodes a histogram's point.
-pub(crate) fn histogram<'a>(sink: &mut MetricSink<'a>, bytes: &'a [u8], walk: &mut Walk<'a>) -> Result<()> {
+pub(crate) fn histogram<'a>(
+    sink: &mut MetricSink<'a>,
+    bytes: &'a [u8],
+    walk: &mut Walk<'a>,
+) -> Result<()> {
     let mut head = Head::default();
     let mut row = MetricRow::default();
     let (mut sum, mut min, mut max) = (None, None, None);
@@ -57,12 +61,27 @@ pub(crate) fn histogram<'a>(sink: &mut MetricSink<'a>, bytes: &'a [u8], walk: &m
             counts.len(),
             bounds.len()
         );
-        return Err(Fault::rejected(Reason::InvalidDistribution, "bucket_counts", text));
+        return Err(Fault::rejected(
+            Reason::InvalidDistribution,
+            "bucket_counts",
+            text,
+        ));
     }
-    // Check that the bounds increase. Negating `<` also rejects NaN, which a test with `>=` would miss.
-    if let Some(at) = bounds.windows(2).position(|w| !matches!(w, [a, b] if a < b)) {
-        let text = format!("is {}, not above the bound before it: sort the bounds", bounds[at + 1]);
-        return Err(Fault::rejected(Reason::InvalidDistribution, format!("explicit_bounds[{}]", at + 1), text));
+    // Check that the bounds increase. Negating `<` also rejects NaN, which a test with `>=` would
+    // miss.
+    if let Some(at) = bounds
+        .windows(2)
+        .position(|w| !matches!(w, [a, b] if a < b))
+    {
+        let text = format!(
+            "is {}, not above the bound before it: sort the bounds",
+            bounds[at + 1]
+        );
+        return Err(Fault::rejected(
+            Reason::InvalidDistribution,
+            format!("explicit_bounds[{}]", at + 1),
+            text,
+        ));
     }
     kind(&mut row, sum);
     row.buckets = sink.batch.common.arena.push_with(|out| {
@@ -72,11 +91,20 @@ pub(crate) fn histogram<'a>(sink: &mut MetricSink<'a>, bytes: &'a [u8], walk: &m
         write_list(out, &counts, |out, v| json::write_u64(out, *v));
         write_range(out, min, max);
     });
-    sink.finish(row, &head, (&histogram_point::MESSAGE, histogram_point::exemplars), walk)
+    sink.finish(
+        row,
+        &head,
+        (&histogram_point::MESSAGE, histogram_point::exemplars),
+        walk,
+    )
 }
 
 /// Decodes an exponential histogram's point.
-pub(crate) fn exponential<'a>(sink: &mut MetricSink<'a>, bytes: &'a [u8], walk: &mut Walk<'a>) -> Result<()> {
+pub(crate) fn exponential<'a>(
+    sink: &mut MetricSink<'a>,
+    bytes: &'a [u8],
+    walk: &mut Walk<'a>,
+) -> Result<()> {
     let mut head = Head::default();
     let mut row = MetricRow::default();
     let (mut sum, mut min, mut max) = (None, None, None);
@@ -133,11 +161,20 @@ pub(crate) fn exponential<'a>(sink: &mut MetricSink<'a>, bytes: &'a [u8], walk: 
         negative.write(out);
         write_range(out, min, max);
     });
-    sink.finish(row, &head, (&exponential_point::MESSAGE, exponential_point::exemplars), walk)
+    sink.finish(
+        row,
+        &head,
+        (&exponential_point::MESSAGE, exponential_point::exemplars),
+        walk,
+    )
 }
 
 /// Decodes a summary's point.
-pub(crate) fn summary<'a>(sink: &mut MetricSink<'a>, bytes: &'a [u8], walk: &mut Walk<'a>) -> Result<()> {
+pub(crate) fn summary<'a>(
+    sink: &mut MetricSink<'a>,
+    bytes: &'a [u8],
+    walk: &mut Walk<'a>,
+) -> Result<()> {
     let mut head = Head::default();
     let mut row = MetricRow::default();
     let mut sum = 0.0;
@@ -154,9 +191,14 @@ pub(crate) fn summary<'a>(sink: &mut MetricSink<'a>, bytes: &'a [u8], walk: &mut
             summary_point::quantile_values => {
                 let at = quantiles.len();
                 if at >= walk.options.max_buckets {
-                    return Err(too_many("quantile_values", "entries", walk.options.max_buckets));
+                    return Err(too_many(
+                        "quantile_values",
+                        "entries",
+                        walk.options.max_buckets,
+                    ));
                 }
-                let value = read_quantile(c.bytes()?).map_err(|f| f.under(format!("quantile_values[{at}]")))?;
+                let value = read_quantile(c.bytes()?)
+                    .map_err(|f| f.under(format!("quantile_values[{at}]")))?;
                 quantiles.push(value);
             }
             _ => c.skip()?,
@@ -178,7 +220,11 @@ pub(crate) fn summary<'a>(sink: &mut MetricSink<'a>, bytes: &'a [u8], walk: &mut
 }
 
 fn kind(row: &mut MetricRow, sum: Option<f64>) {
-    row.point_kind = if sum.is_some() { PointKind::Distribution } else { PointKind::DistributionWithoutSum };
+    row.point_kind = if sum.is_some() {
+        PointKind::Distribution
+    } else {
+        PointKind::DistributionWithoutSum
+    };
     row.sum = sum.unwrap_or(0.0);
 }
 
@@ -245,7 +291,10 @@ pub(crate) fn eights<'a>(c: &mut Cursor<'a>) -> Result<impl Iterator<Item = [u8;
     if rest.is_empty() {
         return Ok(values.iter().copied());
     }
-    Err(c.malformed(format!("is a packed list that ends with {} bytes of an 8-byte value", rest.len())))
+    Err(c.malformed(format!(
+        "is a packed list that ends with {} bytes of an 8-byte value",
+        rest.len()
+    )))
 }
 
 /// Validates the threshold of a histogram's zero bucket.
@@ -254,7 +303,11 @@ pub(crate) fn check_threshold(value: f64) -> Result<()> {
         return Ok(());
     }
     let text = format!("is {value}: send a number that is not negative, or leave it out");
-    Err(Fault::rejected(Reason::InvalidDistribution, "zero_threshold", text))
+    Err(Fault::rejected(
+        Reason::InvalidDistribution,
+        "zero_threshold",
+        text,
+    ))
 }
 
 #[cold]
@@ -264,7 +317,11 @@ pub(crate) fn too_many(field: &str, what: &str, limit: usize) -> Box<Fault> {
 }
 
 /// Writes a JSON array.
-pub(crate) fn write_list<T>(out: &mut Vec<u8>, items: &[T], mut write: impl FnMut(&mut Vec<u8>, &T)) {
+pub(crate) fn write_list<T>(
+    out: &mut Vec<u8>,
+    items: &[T],
+    mut write: impl FnMut(&mut Vec<u8>, &T),
+) {
     out.push(b'[');
     for (i, item) in items.iter().enumerate() {
         if i > 0 {

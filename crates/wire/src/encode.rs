@@ -6,7 +6,11 @@ use crate::response::{put_bytes, put_varint};
 use crate::schema::{any_value, array_value, key_value, kvlist};
 
 /// Appends JSON values as a repeated `KeyValue` field.
-pub(crate) fn attributes<'a>(out: &mut Vec<u8>, tag: u32, pairs: impl IntoIterator<Item = (&'a String, &'a Value)>) {
+pub(crate) fn attributes<'a>(
+    out: &mut Vec<u8>,
+    tag: u32,
+    pairs: impl IntoIterator<Item = (&'a String, &'a Value)>,
+) {
     for (key, value) in pairs {
         let mut pair = Vec::new();
         bytes(&mut pair, key_value::key, key.as_bytes());
@@ -24,10 +28,16 @@ pub(crate) fn any(value: &Value) -> Vec<u8> {
         Value::String(text) => bytes(&mut out, any_value::string_value, text.as_bytes()),
         Value::Number(number) => match number.as_i64() {
             Some(integer) => varint(&mut out, any_value::int_value, integer as u64),
-            None => fixed(&mut out, any_value::double_value, &number.as_f64().unwrap_or(f64::NAN).to_le_bytes()),
+            None => fixed(
+                &mut out,
+                any_value::double_value,
+                &number.as_f64().unwrap_or(f64::NAN).to_le_bytes(),
+            ),
         },
         Value::Array(items) => {
-            items.iter().for_each(|item| bytes(&mut inner, array_value::values, &any(item)));
+            items
+                .iter()
+                .for_each(|item| bytes(&mut inner, array_value::values, &any(item)));
             bytes(&mut out, any_value::array_value, &inner);
         }
         Value::Object(pairs) => {

@@ -1,4 +1,5 @@
-//! The structure that all OTLP requests share: resources contain scopes, and scopes contain records.
+//! The structure that all OTLP requests share: resources contain scopes, and scopes contain
+//! records.
 
 use bonghwa_model::Signal;
 use bonghwa_model::attributes::Attributes;
@@ -12,7 +13,8 @@ use crate::resource::Senders;
 use crate::rows::Rows;
 use crate::schema::{self, Message};
 
-// Logs, metrics and traces use the same field numbers in their outer messages. `tests::numbers` checks this.
+// Logs, metrics and traces use the same field numbers in their outer messages. `tests::numbers`
+// checks this.
 const RESOURCE_RECORDS: u32 = schema::logs_request::resource_logs;
 const RESOURCE: u32 = schema::resource_logs::resource;
 const SCOPE_RECORDS: u32 = schema::resource_logs::scope_logs;
@@ -118,21 +120,42 @@ impl<'a> Walk<'a> {
         let envelope = self.envelope;
         let [resource, scope, record] = self.place;
         fault
-            .under(format!("{}[{record}]", Envelope::name(envelope.scope, RECORDS)))
-            .under(format!("{}[{scope}]", Envelope::name(envelope.resource, SCOPE_RECORDS)))
-            .under(format!("{}[{resource}]", Envelope::name(envelope.request, RESOURCE_RECORDS)))
+            .under(format!(
+                "{}[{record}]",
+                Envelope::name(envelope.scope, RECORDS)
+            ))
+            .under(format!(
+                "{}[{scope}]",
+                Envelope::name(envelope.resource, SCOPE_RECORDS)
+            ))
+            .under(format!(
+                "{}[{resource}]",
+                Envelope::name(envelope.request, RESOURCE_RECORDS)
+            ))
     }
 
     #[cold]
     fn in_scope(&self, fault: Box<Fault>) -> Box<Fault> {
         fault
-            .under(format!("{}[{}]", Envelope::name(self.envelope.resource, SCOPE_RECORDS), self.place[1]))
-            .under(format!("{}[{}]", Envelope::name(self.envelope.request, RESOURCE_RECORDS), self.place[0]))
+            .under(format!(
+                "{}[{}]",
+                Envelope::name(self.envelope.resource, SCOPE_RECORDS),
+                self.place[1]
+            ))
+            .under(format!(
+                "{}[{}]",
+                Envelope::name(self.envelope.request, RESOURCE_RECORDS),
+                self.place[0]
+            ))
     }
 
     #[cold]
     fn in_resource(&self, fault: Box<Fault>) -> Box<Fault> {
-        fault.under(format!("{}[{}]", Envelope::name(self.envelope.request, RESOURCE_RECORDS), self.place[0]))
+        fault.under(format!(
+            "{}[{}]",
+            Envelope::name(self.envelope.request, RESOURCE_RECORDS),
+            self.place[0]
+        ))
     }
 
     /// Decodes a request, and passes each record to the batch builder.
@@ -165,7 +188,9 @@ impl<'a> Walk<'a> {
             Ok(())
         };
         scan().map_err(|f| self.in_resource(f))?;
-        let known = self.senders.resource(resource, schema_url, sink.parts().1, self.options);
+        let known = self
+            .senders
+            .resource(resource, schema_url, sink.parts().1, self.options);
         let (number, mut rejected) = match known {
             Ok(number) => (number, None),
             Err(fault) => (0, Some(fault)),
@@ -178,7 +203,11 @@ impl<'a> Walk<'a> {
                 SCOPE_RECORDS => {
                     let scope = c.bytes()?;
                     match &rejected {
-                        Some(_) => count += self.count_scope(scope, sink).map_err(|f| self.in_scope(f))?,
+                        Some(_) => {
+                            count += self
+                                .count_scope(scope, sink)
+                                .map_err(|f| self.in_scope(f))?
+                        }
                         None => self.scope(number, scope, sink)?,
                     }
                     self.place[1] += 1;
@@ -231,10 +260,15 @@ impl<'a> Walk<'a> {
             return Ok(());
         }
         self.check_records(sink, records)?;
-        let number = match self.senders.scope(scope, schema_url, sink.parts().1, self.options) {
+        let number = match self
+            .senders
+            .scope(scope, schema_url, sink.parts().1, self.options)
+        {
             Ok(number) => number,
             Err(fault) => {
-                let count = self.count_scope(bytes, sink).map_err(|f| self.in_scope(f))?;
+                let count = self
+                    .count_scope(bytes, sink)
+                    .map_err(|f| self.in_scope(f))?;
                 let fault = self.in_scope(fault);
                 return self.tally.reject(fault, count);
             }
@@ -275,7 +309,11 @@ impl<'a> Walk<'a> {
         let records = sink.parts().0.rows() + more;
         if records > self.options.max_records {
             let what = format!("a request with {records} or more records");
-            return Err(Fault::too_large(what, self.options.max_records, "max_records"));
+            return Err(Fault::too_large(
+                what,
+                self.options.max_records,
+                "max_records",
+            ));
         }
         Ok(())
     }
@@ -285,8 +323,15 @@ impl<'a> Walk<'a> {
 #[inline(always)]
 pub(crate) fn check_text(common: &Common, options: &DecodeOptions) -> Result<()> {
     if common.arena.len() > options.max_text_bytes {
-        let what = format!("a request that unpacks to {} bytes of text", common.arena.len());
-        return Err(Fault::too_large(what, options.max_text_bytes, "max_text_bytes"));
+        let what = format!(
+            "a request that unpacks to {} bytes of text",
+            common.arena.len()
+        );
+        return Err(Fault::too_large(
+            what,
+            options.max_text_bytes,
+            "max_text_bytes",
+        ));
     }
     Ok(())
 }
@@ -302,13 +347,21 @@ pub(crate) struct Times {
 
 impl Times {
     fn new(options: &DecodeOptions) -> Self {
-        let earliest = options.max_age_ns.map_or(0, |age| options.now_ns.saturating_sub(age).max(0));
+        let earliest = options
+            .max_age_ns
+            .map_or(0, |age| options.now_ns.saturating_sub(age).max(0));
         let latest = options.now_ns.saturating_add(options.max_future_ns).max(0);
         let (earliest, latest) = (earliest as u64, latest as u64);
-        Times { now: options.now_ns, max_future: options.max_future_ns, earliest, latest }
+        Times {
+            now: options.now_ns,
+            max_future: options.max_future_ns,
+            earliest,
+            latest,
+        }
     }
 
-    /// Checks that a record's timestamp is neither too old nor too far in the future. A timestamp of 0 is read as 1970.
+    /// Checks that a record's timestamp is neither too old nor too far in the future. A timestamp
+    /// of 0 is read as 1970.
     #[inline(always)]
     pub fn check(&self, nanos: u64, field: &str) -> Result<i64> {
         if (self.earliest..=self.latest).contains(&nanos) {
@@ -362,7 +415,11 @@ fn out_of_range(nanos: u64, field: &str) -> Box<Fault> {
 /// Builds the error for a required timestamp that is 0.
 #[cold]
 pub(crate) fn no_time(field: &str) -> Box<Fault> {
-    Fault::rejected(Reason::InvalidTimestamp, field, "is 0 or missing: send Unix nanoseconds")
+    Fault::rejected(
+        Reason::InvalidTimestamp,
+        field,
+        "is 0 or missing: send Unix nanoseconds",
+    )
 }
 
 #[cfg(test)]
@@ -371,13 +428,27 @@ mod tests {
 
     #[test]
     fn numbers() {
-        use schema::{resource_metrics as rm, resource_spans as rs, scope_metrics as sm, scope_spans as ss};
+        use schema::{
+            resource_metrics as rm, resource_spans as rs, scope_metrics as sm, scope_spans as ss,
+        };
         assert_eq!(schema::metrics_request::resource_metrics, RESOURCE_RECORDS);
         assert_eq!(schema::traces_request::resource_spans, RESOURCE_RECORDS);
-        assert_eq!([rm::resource, rm::scope_metrics, rm::schema_url], [RESOURCE, SCOPE_RECORDS, SCHEMA_URL]);
-        assert_eq!([rs::resource, rs::scope_spans, rs::schema_url], [RESOURCE, SCOPE_RECORDS, SCHEMA_URL]);
-        assert_eq!([sm::scope, sm::metrics, sm::schema_url], [SCOPE, RECORDS, SCHEMA_URL]);
-        assert_eq!([ss::scope, ss::spans, ss::schema_url], [SCOPE, RECORDS, SCHEMA_URL]);
+        assert_eq!(
+            [rm::resource, rm::scope_metrics, rm::schema_url],
+            [RESOURCE, SCOPE_RECORDS, SCHEMA_URL]
+        );
+        assert_eq!(
+            [rs::resource, rs::scope_spans, rs::schema_url],
+            [RESOURCE, SCOPE_RECORDS, SCHEMA_URL]
+        );
+        assert_eq!(
+            [sm::scope, sm::metrics, sm::schema_url],
+            [SCOPE, RECORDS, SCHEMA_URL]
+        );
+        assert_eq!(
+            [ss::scope, ss::spans, ss::schema_url],
+            [SCOPE, RECORDS, SCHEMA_URL]
+        );
         assert_eq!(schema::scope_logs::schema_url, SCHEMA_URL);
     }
 }

@@ -4,7 +4,9 @@
 #[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
 pub enum WireError {
     /// The body is not a valid protobuf message of the expected type.
-    #[error("{path} {detail} (byte {offset} of the request): send the whole message, encoded as protobuf")]
+    #[error(
+        "{path} {detail} (byte {offset} of the request): send the whole message, encoded as protobuf"
+    )]
     Malformed {
         /// The path of the invalid field within the request.
         path: String,
@@ -14,7 +16,9 @@ pub enum WireError {
         detail: String,
     },
     /// The text is not valid JSON, or has the wrong structure.
-    #[error("{path}: {detail}: send an OTLP request in the JSON encoding of the OTLP specification")]
+    #[error(
+        "{path}: {detail}: send an OTLP request in the JSON encoding of the OTLP specification"
+    )]
     Json {
         /// The path of the invalid field. `$` is the request itself.
         path: String,
@@ -30,7 +34,9 @@ pub enum WireError {
     #[error("{0}: send one Jaeger batch in Thrift's binary protocol")]
     Thrift(String),
     /// The text is not a list of Zipkin's spans.
-    #[error("{0}: send a JSON array of Zipkin v2 spans, or set Content-Type to application/x-protobuf")]
+    #[error(
+        "{0}: send a JSON array of Zipkin v2 spans, or set Content-Type to application/x-protobuf"
+    )]
     Zipkin(String),
     /// The request exceeds a size limit.
     #[error("{what} is over the limit of {limit}: send smaller batches, or raise {setting}")]
@@ -43,7 +49,9 @@ pub enum WireError {
         setting: &'static str,
     },
     /// The body does not decompress.
-    #[error("the body is not valid {encoding}: {detail}: compress it as Content-Encoding says, or send it as it is")]
+    #[error(
+        "the body is not valid {encoding}: {detail}: compress it as Content-Encoding says, or send it as it is"
+    )]
     Compression {
         /// The name of the compression, as in the Content-Encoding header.
         encoding: &'static str,
@@ -63,7 +71,9 @@ pub enum WireError {
     )]
     UnsupportedMessage(String),
     /// The Content-Type of a request to Jaeger's path is not Thrift.
-    #[error("Content-Type {0:?} is not supported: use application/x-thrift, or send OTLP to /v1/traces")]
+    #[error(
+        "Content-Type {0:?} is not supported: use application/x-thrift, or send OTLP to /v1/traces"
+    )]
     NotThrift(String),
 }
 
@@ -73,7 +83,8 @@ pub enum WireError {
 pub enum GrpcCode {
     /// The gRPC code `INVALID_ARGUMENT`.
     InvalidArgument = 3,
-    /// The gRPC code `RESOURCE_EXHAUSTED`. It is sent without `RetryInfo`, so the client must not retry.
+    /// The gRPC code `RESOURCE_EXHAUSTED`. It is sent without `RetryInfo`, so the client must not
+    /// retry.
     ResourceExhausted = 8,
     /// The gRPC code `UNIMPLEMENTED`.
     Unimplemented = 12,
@@ -123,9 +134,9 @@ impl WireError {
             WireError::TooLarge { .. } => "too_large",
             WireError::Compression { .. } => "malformed_compression",
             WireError::UnsupportedEncoding(_) => "unsupported_encoding",
-            WireError::UnsupportedMediaType(_) | WireError::UnsupportedMessage(_) | WireError::NotThrift(_) => {
-                "unsupported_media_type"
-            }
+            WireError::UnsupportedMediaType(_)
+            | WireError::UnsupportedMessage(_)
+            | WireError::NotThrift(_) => "unsupported_media_type",
         }
     }
 }

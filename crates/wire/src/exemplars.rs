@@ -11,7 +11,8 @@ use crate::envelope::{any_time, check_text};
 use crate::fault::Result;
 use crate::schema::{Message, exemplar};
 
-/// Writes a metric point's exemplars as a JSON array. `tag` is the protobuf tag of the exemplar field.
+/// Writes a metric point's exemplars as a JSON array. `tag` is the protobuf tag of the exemplar
+/// field.
 #[inline(never)]
 pub(crate) fn write(
     fields: &[u8],
@@ -61,7 +62,9 @@ fn write_one(bytes: &[u8], out: &mut Vec<u8>, options: &DecodeOptions) -> Result
             exemplar::trace_id => trace_id = c.id::<16>()?,
             exemplar::span_id => span_id = c.id::<8>()?,
             exemplar::filtered_attributes => {
-                attributes.add_attribute(c.bytes()?, options).map_err(|f| f.under("filtered_attributes"))?;
+                attributes
+                    .add_attribute(c.bytes()?, options)
+                    .map_err(|f| f.under("filtered_attributes"))?;
             }
             _ => c.skip()?,
         }

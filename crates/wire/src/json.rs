@@ -1,10 +1,10 @@
 //! Converts OTLP's JSON to protobuf while parsing it, without building a JSON tree.
 //!
-//! As OTLP specifies, hex ids may be in upper or lower case, and 64-bit integers may be numbers or strings. Unknown
-//! fields are ignored.
+//! As OTLP specifies, hex ids may be in upper or lower case, and 64-bit integers may be numbers or
+//! strings. Unknown fields are ignored.
 //!
-//! The parser also accepts field names from the .proto file, enum names, unpadded or URL-safe base64, and `null` for a
-//! missing field.
+//! The parser also accepts field names from the .proto file, enum names, unpadded or URL-safe
+//! base64, and `null` for a missing field.
 
 use std::fmt;
 
@@ -23,17 +23,34 @@ const BASE64_URL: GeneralPurpose = GeneralPurpose::new(&base64::alphabet::URL_SA
 
 /// Converts a JSON request to protobuf.
 ///
-/// A value that is nested too deeply is cut off one level beyond `max_depth`. The protobuf decoder then rejects only
-/// the record with that value.
-pub(crate) fn to_protobuf(request: &'static Message, text: &[u8], max_depth: usize) -> Result<Vec<u8>, WireError> {
+/// A value that is nested too deeply is cut off one level beyond `max_depth`. The protobuf decoder
+/// then rejects only the record with that value.
+pub(crate) fn to_protobuf(
+    request: &'static Message,
+    text: &[u8],
+    max_depth: usize,
+) -> Result<Vec<u8>, WireError> {
     let out = Vec::with_capacity(text.len() / 2);
-    let mut writer = Writer { out, path: Vec::new(), depth: 0, max_depth };
+    let mut writer = Writer {
+        out,
+        path: Vec::new(),
+        depth: 0,
+        max_depth,
+    };
     let mut json = serde_json::Deserializer::from_slice(text);
     json.disable_recursion_limit();
-    let read = Content { writer: &mut writer, message: request }.deserialize(&mut json).and_then(|()| json.end());
+    let read = Content {
+        writer: &mut writer,
+        message: request,
+    }
+    .deserialize(&mut json)
+    .and_then(|()| json.end());
     match read {
         Ok(()) => Ok(writer.out),
-        Err(e) => Err(WireError::Json { path: writer.shown_path(), detail: shown_error(&e) }),
+        Err(e) => Err(WireError::Json {
+            path: writer.shown_path(),
+            detail: shown_error(&e),
+        }),
     }
 }
 
@@ -41,12 +58,18 @@ pub(crate) fn to_protobuf(request: &'static Message, text: &[u8], max_depth: usi
 fn shown_error(error: &serde_json::Error) -> String {
     let text = error.to_string();
     match text.char_indices().nth(300) {
-        Some((end, _)) => format!("{}... at line {} column {}", &text[..end], error.line(), error.column()),
+        Some((end, _)) => format!(
+            "{}... at line {} column {}",
+            &text[..end],
+            error.line(),
+            error.column()
+        ),
         None => text,
     }
 }
 
-/// Holds the protobuf output and the path of the current field. After an error, the path still names that field.
+/// Holds the protobuf output and the path of the current field. After an error, the path still
+/// names that field.
 struct Writer {
     out: Vec<u8>,
     path: Vec<Step>,
@@ -85,7 +108,10 @@ impl Writer {
     }
 
     fn tag(&mut self, field: &Field) {
-        put_varint(&mut self.out, u64::from((field.number << 3) | field.kind.wire()));
+        put_varint(
+            &mut self.out,
+            u64::from((field.number << 3) | field.kind.wire()),
+        );
     }
 
     fn bytes(&mut self, field: &Field, value: &[u8]) {
@@ -124,9 +150,16 @@ impl<'de> Visitor<'de> for Content<'_> {
             };
             self.writer.path.push(Step::Field(field.name));
             if field.repeated {
-                map.next_value_seed(List { writer: self.writer, field })?;
+                map.next_value_seed(List {
+                    writer: self.writer,
+                    field,
+                })?;
             } else {
-                map.next_value_seed(One { writer: self.writer, field, item: false })?;
+                map.next_value_seed(One {
+                    writer: self.writer,
+                    field,
+                    item: false,
+                })?;
             }
             self.writer.path.pop();
         }
@@ -185,7 +218,11 @@ impl<'de> Visitor<'de> for List<'_> {
     fn visit_seq<S: SeqAccess<'de>>(self, mut items: S) -> Result<(), S::Error> {
         for at in 0.. {
             self.writer.path.push(Step::Item(at));
-            let next = items.next_element_seed(One { writer: self.writer, field: self.field, item: true })?;
+            let next = items.next_element_seed(One {
+                writer: self.writer,
+                field: self.field,
+                item: true,
+            })?;
             self.writer.path.pop();
             if next.is_none() {
                 break;
@@ -216,9 +253,17 @@ impl<'de> DeserializeSeed<'de> for One<'_> {
         if self.writer.depth > self.writer.max_depth {
             return json.deserialize_ignored_any(IgnoredAny).map(|_| ());
         }
-        let One { writer, field, item } = self;
+        let One {
+            writer,
+            field,
+            item,
+        } = self;
         writer.depth += 1;
-        let read = json.deserialize_any(One { writer: &mut *writer, field, item });
+        let read = json.deserialize_any(One {
+            writer: &mut *writer,
+            field,
+            item,
+        });
         writer.depth -= 1;
         read
     }
@@ -284,22 +329,30 @@ impl<'de> Visitor<'de> for One<'_> {
             Kind::String => self.writer.bytes(self.field, value.as_bytes()),
             Kind::Id => match hex::decode(value) {
                 Ok(id) => self.writer.bytes(self.field, &id),
-                // The id is not valid hex. Failing here would refuse the whole request, so emit an id that is too long
-                // instead. The protobuf decoder then treats it as an error in this record only.
-                Err(_) => self.writer.bytes(self.field, &[value.as_bytes(), &[0; 17]].concat()),
+                // The id is not valid hex. Failing here would refuse the whole request, so emit an
+                // id that is too long instead. The protobuf decoder then treats it as an error in
+                // this record only.
+                Err(_) => self
+                    .writer
+                    .bytes(self.field, &[value.as_bytes(), &[0; 17]].concat()),
             },
             Kind::Bytes => match BASE64.decode(value).or_else(|_| BASE64_URL.decode(value)) {
                 Ok(bytes) => self.writer.bytes(self.field, &bytes),
                 Err(_) => return Err(invalid(&self)),
             },
             Kind::Enum(names) => {
-                let number = names.iter().position(|name| *name == value).map(|at| at as i128);
+                let number = names
+                    .iter()
+                    .position(|name| *name == value)
+                    .map(|at| at as i128);
                 return match number.or_else(|| value.parse().ok()) {
                     Some(number) => self.number(Number::Integer(number)),
                     None => Err(invalid(&self)),
                 };
             }
-            Kind::Bool | Kind::Message(_) => return Err(E::invalid_type(serde::de::Unexpected::Str(value), &self)),
+            Kind::Bool | Kind::Message(_) => {
+                return Err(E::invalid_type(serde::de::Unexpected::Str(value), &self));
+            }
             _ => {
                 let number = match value {
                     "NaN" => Some(Number::Float(f64::NAN)),
@@ -307,7 +360,11 @@ impl<'de> Visitor<'de> for One<'_> {
                     "-Infinity" => Some(Number::Float(f64::NEG_INFINITY)),
                     _ => match value.parse::<i128>() {
                         Ok(integer) => Some(Number::Integer(integer)),
-                        Err(_) => value.parse().ok().filter(|v: &f64| v.is_finite()).map(Number::Float),
+                        Err(_) => value
+                            .parse()
+                            .ok()
+                            .filter(|v: &f64| v.is_finite())
+                            .map(Number::Float),
                     },
                 };
                 return match number {
@@ -325,7 +382,11 @@ impl<'de> Visitor<'de> for One<'_> {
         };
         self.writer.tag(self.field);
         let start = self.writer.out.len();
-        Content { writer: &mut *self.writer, message }.visit_map(map)?;
+        Content {
+            writer: &mut *self.writer,
+            message,
+        }
+        .visit_map(map)?;
         // The nested message is complete, so insert its length prefix before it.
         let end = self.writer.out.len();
         put_varint(&mut self.writer.out, (end - start) as u64);
@@ -344,8 +405,11 @@ impl One<'_> {
         };
         let integer = match number {
             Number::Integer(v) => Some(v),
-            // Accept whole floats such as 1e3 as integers, but only below 2^64, so that no cast silently saturates.
-            Number::Float(v) if v.fract() == 0.0 && v.abs() < 18_446_744_073_709_551_616.0 => Some(v as i128),
+            // Accept whole floats such as 1e3 as integers, but only below 2^64, so that no cast
+            // silently saturates.
+            Number::Float(v) if v.fract() == 0.0 && v.abs() < 18_446_744_073_709_551_616.0 => {
+                Some(v as i128)
+            }
             Number::Float(_) => None,
         };
         let varint = match (&self.field.kind, integer) {
@@ -353,7 +417,9 @@ impl One<'_> {
             (Kind::Enum(_), Some(v)) => i32::try_from(v).ok().map(|v| i64::from(v) as u64),
             (Kind::Uint32, Some(v)) => u32::try_from(v).ok().map(u64::from),
             (Kind::Uint64, Some(v)) => u64::try_from(v).ok(),
-            (Kind::Sint32, Some(v)) => i32::try_from(v).ok().map(|v| u64::from(((v << 1) ^ (v >> 31)) as u32)),
+            (Kind::Sint32, Some(v)) => i32::try_from(v)
+                .ok()
+                .map(|v| u64::from(((v << 1) ^ (v >> 31)) as u32)),
             _ => None,
         };
         if let Some(value) = varint {

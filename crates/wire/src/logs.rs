@@ -1,7 +1,7 @@
 //! Decodes OTLP log records from protobuf into a [`LogBatch`].
 //!
-//! A record with an invalid trace id is stored without the id, as OTLP's `logs.proto` requires. The response tells the
-//! client about it.
+//! A record with an invalid trace id is stored without the id, as OTLP's `logs.proto` requires. The
+//! response tells the client about it.
 
 use bonghwa_model::attributes::Attributes;
 use bonghwa_model::batch::Common;
@@ -38,8 +38,10 @@ impl<'a> Sink<'a> for LogBatch {
                 log_record::observed_time_unix_nano => observed = c.fixed64()?,
                 log_record::severity_number => row.severity_number = c.enumeration(24)?,
                 log_record::severity_text => {
-                    row.severity_text =
-                        walk.rows.text(c.bytes()?, &mut self.common).map_err(|f| f.under("severity_text"))?;
+                    row.severity_text = walk
+                        .rows
+                        .text(c.bytes()?, &mut self.common)
+                        .map_err(|f| f.under("severity_text"))?;
                 }
                 log_record::body => {
                     let value = any::any(c.bytes()?).map_err(|f| f.under("body"))?;
@@ -48,14 +50,19 @@ impl<'a> Sink<'a> for LogBatch {
                 }
                 log_record::attributes => {
                     let pair = c.bytes()?;
-                    walk.rows.add(pair, &mut self.attributes, &mut self.common).map_err(|f| f.under("attributes"))?;
+                    walk.rows
+                        .add(pair, &mut self.attributes, &mut self.common)
+                        .map_err(|f| f.under("attributes"))?;
                 }
                 log_record::dropped_attributes_count => row.dropped_attributes = c.varint()? as u32,
                 log_record::flags => row.flags = c.fixed32()?,
                 log_record::trace_id => row.trace_id = c.id_or_none(&mut walk.rows.dropped_ids)?,
                 log_record::span_id => row.span_id = c.id_or_none(&mut walk.rows.dropped_ids)?,
                 log_record::event_name => {
-                    row.event_name = walk.rows.text(c.bytes()?, &mut self.common).map_err(|f| f.under("event_name"))?;
+                    row.event_name = walk
+                        .rows
+                        .text(c.bytes()?, &mut self.common)
+                        .map_err(|f| f.under("event_name"))?;
                 }
                 _ => c.skip()?,
             }

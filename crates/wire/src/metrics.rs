@@ -33,7 +33,8 @@ pub(crate) struct MetricSink<'a> {
     sender: u128,
     /// The index in the batch and the hash of the metric that is being decoded.
     metric: (u32, u128),
-    /// Whether the metric's Prometheus name may be `up`. Such a metric must not have the label reserved for heartbeats.
+    /// Whether the metric's Prometheus name may be `up`. Such a metric must not have the label
+    /// reserved for heartbeats.
     like_heartbeats: bool,
 }
 
@@ -44,7 +45,8 @@ struct Header<'a> {
     description: &'a [u8],
     unit: &'a [u8],
     metadata: Vec<&'a [u8]>,
-    /// The protobuf tag of the metric's `data` field, which says if it is a gauge, a sum or another type. 0 if missing.
+    /// The protobuf tag of the metric's `data` field, which says if it is a gauge, a sum or another
+    /// type. 0 if missing.
     data: u32,
     temporality: u8,
     monotonic: bool,
@@ -71,13 +73,18 @@ impl<'a> Sink<'a> for MetricSink<'a> {
 
     fn enter(&mut self, resource: u32, scope: u32) {
         let common = &self.batch.common;
-        self.sender = series::sender(&common.resources[resource as usize], &common.scopes[scope as usize]);
+        self.sender = series::sender(
+            &common.resources[resource as usize],
+            &common.scopes[scope as usize],
+        );
     }
 
     fn record(&mut self, bytes: &'a [u8], walk: &mut Walk<'a>) -> Result<()> {
         let (header, data) = read_header(bytes)?;
         let points = count_points(data)?;
-        let field = metric::MESSAGE.field(header.data >> 3).map_or("data", |f| f.name);
+        let field = metric::MESSAGE
+            .field(header.data >> 3)
+            .map_or("data", |f| f.name);
         let metric_type = match header.data {
             metric::gauge => MetricType::Gauge,
             metric::sum => MetricType::Sum,
@@ -97,7 +104,8 @@ impl<'a> Sink<'a> for MetricSink<'a> {
         let mut at = 0;
         while c.more() {
             if c.tag()? != schema::gauge::data_points {
-                // Skipping cannot fail here, because `count_points` has already checked these fields.
+                // Skipping cannot fail here, because `count_points` has already checked these
+                // fields.
                 c.skip()?;
                 continue;
             }
@@ -110,7 +118,8 @@ impl<'a> Sink<'a> for MetricSink<'a> {
                 MetricType::Summary => distributions::summary(self, point, walk),
             };
             if let Err(fault) = taken {
-                walk.rows.undo(mark, &mut self.batch.attributes, &mut self.batch.common);
+                walk.rows
+                    .undo(mark, &mut self.batch.attributes, &mut self.batch.common);
                 let fault = fault.under(format!("{field}.data_points[{at}]"));
                 if !fault.is_rejection() {
                     return Err(fault);
@@ -142,7 +151,11 @@ fn read_header(bytes: &[u8]) -> Result<(Header<'_>, &[u8])> {
             metric::description => header.description = c.bytes()?,
             metric::unit => header.unit = c.bytes()?,
             metric::metadata => header.metadata.push(c.bytes()?),
-            metric::gauge | metric::sum | metric::histogram | metric::exponential_histogram | metric::summary => {
+            metric::gauge
+            | metric::sum
+            | metric::histogram
+            | metric::exponential_histogram
+            | metric::summary => {
                 if header.data != 0 {
                     return Err(c.malformed("is a second set of data in one metric"));
                 }
@@ -152,13 +165,19 @@ fn read_header(bytes: &[u8]) -> Result<(Header<'_>, &[u8])> {
             _ => c.skip()?,
         }
     }
-    if matches!(header.data, metric::sum | metric::histogram | metric::exponential_histogram) {
-        // The schema of `Sum` also works for histograms, because their protobuf messages use the same field numbers.
+    if matches!(
+        header.data,
+        metric::sum | metric::histogram | metric::exponential_histogram
+    ) {
+        // The schema of `Sum` also works for histograms, because their protobuf messages use the
+        // same field numbers.
         let mut c = Cursor::new(data, &sum::MESSAGE);
         while c.more() {
             match c.tag()? {
                 sum::aggregation_temporality => header.temporality = c.enumeration(2)?,
-                sum::is_monotonic if header.data == metric::sum => header.monotonic = c.varint()? != 0,
+                sum::is_monotonic if header.data == metric::sum => {
+                    header.monotonic = c.varint()? != 0
+                }
                 _ => c.skip()?,
             }
         }
@@ -183,7 +202,12 @@ fn count_points(data: &[u8]) -> Result<usize> {
 
 impl<'a> MetricSink<'a> {
     /// Adds the metric to the batch if it is new. Returns its index in the batch, and its hash.
-    fn find(&mut self, header: Header<'a>, metric_type: MetricType, walk: &Walk<'a>) -> Result<(u32, u128)> {
+    fn find(
+        &mut self,
+        header: Header<'a>,
+        metric_type: MetricType,
+        walk: &Walk<'a>,
+    ) -> Result<(u32, u128)> {
         let number = match self.known.get(&header) {
             Some(number) => *number,
             None => {
@@ -194,13 +218,19 @@ impl<'a> MetricSink<'a> {
                 number
             }
         };
-        Ok((number, series::metric(self.sender, &self.batch.metrics[number as usize])))
+        Ok((
+            number,
+            series::metric(self.sender, &self.batch.metrics[number as usize]),
+        ))
     }
 
     #[inline(always)]
     fn number(&mut self, bytes: &'a [u8], walk: &mut Walk<'a>) -> Result<()> {
         let mut head = Head::default();
-        let mut row = MetricRow { point_kind: PointKind::None, ..Default::default() };
+        let mut row = MetricRow {
+            point_kind: PointKind::None,
+            ..Default::default()
+        };
         let mut c = Cursor::new(bytes, &number_point::MESSAGE);
         while c.more() {
             let before = c.rest();
@@ -227,16 +257,24 @@ impl<'a> MetricSink<'a> {
             }
         }
         if head.flags & NO_RECORDED_VALUE == 0 && row.point_kind == PointKind::None {
-            let text = "is missing, as is as_int: send one of them, or the flag for no recorded value";
+            let text =
+                "is missing, as is as_int: send one of them, or the flag for no recorded value";
             return Err(Fault::rejected(Reason::MissingValue, "as_double", text));
         }
-        self.finish(row, &head, (&number_point::MESSAGE, number_point::exemplars), walk)
+        self.finish(
+            row,
+            &head,
+            (&number_point::MESSAGE, number_point::exemplars),
+            walk,
+        )
     }
 
     /// Adds an attribute of the current point.
     #[inline(always)]
     pub fn attribute(&mut self, bytes: &'a [u8], walk: &mut Walk<'a>) -> Result<()> {
-        walk.rows.add(bytes, &mut self.batch.attributes, &mut self.batch.common).map_err(|f| f.under("attributes"))
+        walk.rows
+            .add(bytes, &mut self.batch.attributes, &mut self.batch.common)
+            .map_err(|f| f.under("attributes"))
     }
 
     /// Validates the common fields of a point, and adds the row.
@@ -256,19 +294,37 @@ impl<'a> MetricSink<'a> {
         row.flags = head.flags;
         row.metric = self.metric.0;
         if head.flags & NO_RECORDED_VALUE != 0 {
-            row = MetricRow { point_kind: PointKind::None, value: 0, count: 0, sum: 0.0, buckets: Ref::EMPTY, ..row };
+            row = MetricRow {
+                point_kind: PointKind::None,
+                value: 0,
+                count: 0,
+                sum: 0.0,
+                buckets: Ref::EMPTY,
+                ..row
+            };
         }
         if self.like_heartbeats {
             let attributes = &self.batch.attributes;
             let start = attributes.ends.last().copied().unwrap_or(0) as usize;
             let names = self.batch.common.keys.names();
-            heartbeat::check(attributes.keys[start..].iter().map(|key| names[*key as usize].as_str()))?;
+            heartbeat::check(
+                attributes.keys[start..]
+                    .iter()
+                    .map(|key| names[*key as usize].as_str()),
+            )?;
         }
         if !head.exemplars.is_empty() {
-            row.exemplars =
-                exemplars::write(head.exemplars, exemplars.0, exemplars.1, &mut self.batch.common, walk.options)?;
+            row.exemplars = exemplars::write(
+                head.exemplars,
+                exemplars.0,
+                exemplars.1,
+                &mut self.batch.common,
+                walk.options,
+            )?;
         }
-        let attributes = self.hashes.open_row(&self.batch.attributes, &self.batch.common);
+        let attributes = self
+            .hashes
+            .open_row(&self.batch.attributes, &self.batch.common);
         row.series = series::identity(self.metric.1, attributes);
         self.batch.push_row(row);
         Ok(())
@@ -277,10 +333,18 @@ impl<'a> MetricSink<'a> {
 
 fn build(header: &Header<'_>, metric_type: MetricType, walk: &Walk<'_>) -> Result<Metric> {
     if header.name.is_empty() {
-        return Err(Fault::rejected(Reason::MissingName, "name", "is missing: name the metric"));
+        return Err(Fault::rejected(
+            Reason::MissingName,
+            "name",
+            "is missing: name the metric",
+        ));
     }
-    // Sums and histograms must say whether they are delta or cumulative. Otherwise their values cannot be interpreted.
-    let summed = matches!(metric_type, MetricType::Sum | MetricType::Histogram | MetricType::ExponentialHistogram);
+    // Sums and histograms must say whether they are delta or cumulative. Otherwise their values
+    // cannot be interpreted.
+    let summed = matches!(
+        metric_type,
+        MetricType::Sum | MetricType::Histogram | MetricType::ExponentialHistogram
+    );
     if summed && header.temporality == 0 {
         let field = format!("{}.aggregation_temporality", metric_type.as_str());
         return Err(Fault::rejected(
@@ -290,19 +354,27 @@ fn build(header: &Header<'_>, metric_type: MetricType, walk: &Walk<'_>) -> Resul
         ));
     }
     let text = |bytes, field| utf8(bytes).map(str::to_owned).map_err(|f| f.under(field));
-    for (bytes, field) in [(header.name, "name"), (header.unit, "unit"), (header.description, "description")] {
+    for (bytes, field) in [
+        (header.name, "name"),
+        (header.unit, "unit"),
+        (header.description, "description"),
+    ] {
         if bytes.len() > walk.options.attributes.value_bytes {
             return Err(value_too_long(bytes.len(), &walk.options.attributes).under(field));
         }
     }
     let name = text(header.name, "name")?;
     if !walk.options.names.can_name(&name) {
-        let text = format!("is {name:?}, of which PromQL has no letter or digit: name the metric with one of ASCII");
+        let text = format!(
+            "is {name:?}, of which PromQL has no letter or digit: name the metric with one of ASCII"
+        );
         return Err(Fault::rejected(Reason::InvalidName, "name", text));
     }
     let mut metadata = Entries::default();
     for pair in &header.metadata {
-        metadata.add_attribute(pair, walk.options).map_err(|f| f.under("metadata"))?;
+        metadata
+            .add_attribute(pair, walk.options)
+            .map_err(|f| f.under("metadata"))?;
     }
     let mut json = Vec::new();
     if !metadata.list.is_empty() {

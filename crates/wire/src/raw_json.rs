@@ -1,6 +1,7 @@
 //! Visits the contents of a JSON array or object one at a time, without collecting them in memory.
 //!
-//! The outer error of each function means that the JSON has another type. The inner error comes from `visit`.
+//! The outer error of each function means that the JSON has another type. The inner error comes
+//! from `visit`.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -19,7 +20,10 @@ pub(crate) fn items<'a, E>(
     array: &'a RawValue,
     mut visit: impl FnMut(&'a RawValue) -> Result<(), E>,
 ) -> serde_json::Result<Result<(), E>> {
-    let contents = Contents { expected: "an array", visit: |_, item| visit(item) };
+    let contents = Contents {
+        expected: "an array",
+        visit: |_, item| visit(item),
+    };
     serde_json::Deserializer::from_str(array.get()).deserialize_seq(contents)
 }
 
@@ -28,7 +32,10 @@ pub(crate) fn members<'a, E>(
     object: &'a RawValue,
     visit: impl FnMut(Cow<'a, str>, &'a RawValue) -> Result<(), E>,
 ) -> serde_json::Result<Result<(), E>> {
-    serde_json::Deserializer::from_str(object.get()).deserialize_map(Contents { expected: "an object", visit })
+    serde_json::Deserializer::from_str(object.get()).deserialize_map(Contents {
+        expected: "an object",
+        visit,
+    })
 }
 
 /// Keeps reading after an error of `visit`, because serde expects to reach the closing bracket.

@@ -1,4 +1,5 @@
-//! Decodes OTLP resources and scopes. Each one is decoded only once, even if the request repeats it.
+//! Decodes OTLP resources and scopes. Each one is decoded only once, even if the request repeats
+//! it.
 
 use std::collections::HashMap;
 
@@ -13,7 +14,8 @@ use crate::schema;
 
 type Table<'a> = HashMap<(&'a [u8], &'a [u8]), u32, foldhash::fast::RandomState>;
 
-/// Looks up the already decoded resources and scopes of a request, by their protobuf bytes and schema URL.
+/// Looks up the already decoded resources and scopes of a request, by their protobuf bytes and
+/// schema URL.
 #[derive(Default)]
 pub(crate) struct Senders<'a> {
     resources: Table<'a>,
@@ -33,7 +35,9 @@ impl<'a> Senders<'a> {
             return Ok(*known);
         }
         let mut resource = read_resource(bytes, options).map_err(|f| f.under("resource"))?;
-        resource.schema_url = utf8(schema_url).map_err(|f| f.under("schema_url"))?.to_owned();
+        resource.schema_url = utf8(schema_url)
+            .map_err(|f| f.under("schema_url"))?
+            .to_owned();
         let number = room(common.resources.len(), "resources", options)?;
         common.resources.push(resource);
         self.resources.insert((bytes, schema_url), number);
@@ -52,7 +56,9 @@ impl<'a> Senders<'a> {
             return Ok(*known);
         }
         let mut scope = read_scope(bytes, options).map_err(|f| f.under("scope"))?;
-        scope.schema_url = utf8(schema_url).map_err(|f| f.under("schema_url"))?.to_owned();
+        scope.schema_url = utf8(schema_url)
+            .map_err(|f| f.under("schema_url"))?
+            .to_owned();
         let number = room(common.scopes.len(), "scopes", options)?;
         common.scopes.push(scope);
         self.scopes.insert((bytes, schema_url), number);
@@ -76,14 +82,21 @@ fn read_resource(bytes: &[u8], options: &DecodeOptions) -> Result<Resource> {
     while c.more() {
         match c.tag()? {
             schema::resource::attributes => {
-                entries.add_attribute(c.bytes()?, options).map_err(|f| f.under("attributes"))?;
+                entries
+                    .add_attribute(c.bytes()?, options)
+                    .map_err(|f| f.under("attributes"))?;
             }
             schema::resource::dropped_attributes_count => dropped_attributes = c.varint()? as u32,
             _ => c.skip()?,
         }
     }
     let attributes = entries.list;
-    Ok(Resource { service_name: service_name(&attributes), attributes, dropped_attributes, schema_url: String::new() })
+    Ok(Resource {
+        service_name: service_name(&attributes),
+        attributes,
+        dropped_attributes,
+        schema_url: String::new(),
+    })
 }
 
 fn read_scope(bytes: &[u8], options: &DecodeOptions) -> Result<Scope> {
@@ -95,9 +108,13 @@ fn read_scope(bytes: &[u8], options: &DecodeOptions) -> Result<Scope> {
             schema::scope::name => scope.name = c.str()?.to_owned(),
             schema::scope::version => scope.version = c.str()?.to_owned(),
             schema::scope::attributes => {
-                entries.add_attribute(c.bytes()?, options).map_err(|f| f.under("attributes"))?;
+                entries
+                    .add_attribute(c.bytes()?, options)
+                    .map_err(|f| f.under("attributes"))?;
             }
-            schema::scope::dropped_attributes_count => scope.dropped_attributes = c.varint()? as u32,
+            schema::scope::dropped_attributes_count => {
+                scope.dropped_attributes = c.varint()? as u32
+            }
             _ => c.skip()?,
         }
     }
@@ -105,8 +122,8 @@ fn read_scope(bytes: &[u8], options: &DecodeOptions) -> Result<Scope> {
     Ok(scope)
 }
 
-/// The attributes that name a service if `service.name` is missing. This is Loki's `discover_service_name` list,
-/// spelled as Loki labels.
+/// The attributes that name a service if `service.name` is missing. This is Loki's
+/// `discover_service_name` list, spelled as Loki labels.
 const SERVICE_NAMES: [&str; 13] = [
     "service",
     "app",
@@ -126,21 +143,30 @@ const SERVICE_NAMES: [&str; 13] = [
 /// The service name for a resource that has no service attribute.
 pub(crate) const UNKNOWN_SERVICE: &str = "unknown_service";
 
-/// Returns a resource's service name. It tries `service.name`, then Loki's list of attributes, and falls back to
-/// `unknown_service`. Only string values count.
+/// Returns a resource's service name. It tries `service.name`, then Loki's list of attributes, and
+/// falls back to `unknown_service`. Only string values count.
 fn service_name(attributes: &[(String, Value)]) -> String {
     let text = |value: &Value| match value {
         Value::Str(v) if !v.is_empty() => Some(v.clone()),
         _ => None,
     };
-    let named = |wanted: &str| attributes.iter().find(|(key, _)| is_label(key, wanted)).and_then(|(_, v)| text(v));
-    let own = attributes.iter().find(|(key, _)| key == "service.name").and_then(|(_, v)| text(v));
+    let named = |wanted: &str| {
+        attributes
+            .iter()
+            .find(|(key, _)| is_label(key, wanted))
+            .and_then(|(_, v)| text(v))
+    };
+    let own = attributes
+        .iter()
+        .find(|(key, _)| key == "service.name")
+        .and_then(|(_, v)| text(v));
     own.or_else(|| named("service_name"))
         .or_else(|| SERVICE_NAMES.iter().find_map(|name| named(name)))
         .unwrap_or_else(|| UNKNOWN_SERVICE.to_owned())
 }
 
-/// Returns whether `key` equals `label` after each character other than a letter or digit is replaced by `_`.
+/// Returns whether `key` equals `label` after each character other than a letter or digit is
+/// replaced by `_`.
 fn is_label(key: &str, label: &str) -> bool {
     let byte = |b: u8| if b.is_ascii_alphanumeric() { b } else { b'_' };
     key.len() == label.len() && key.bytes().map(byte).eq(label.bytes())
@@ -157,16 +183,24 @@ mod tests {
             (&[("app", "x"), ("service.name", "shop")], "shop"),
             (&[("service_name", "shop")], "shop"),
             (&[("service.name", ""), ("job", "batch")], "batch"),
-            (&[("k8s.job.name", "nightly"), ("k8s.container.name", "c")], "c"),
+            (
+                &[("k8s.job.name", "nightly"), ("k8s.container.name", "c")],
+                "c",
+            ),
             (&[("app.kubernetes.io/name", "web")], "web"),
             (&[("host.name", "a")], "unknown_service"),
             (&[], "unknown_service"),
         ];
         for (attributes, expected) in cases {
-            let attributes: Vec<_> =
-                attributes.iter().map(|(k, v)| (k.to_string(), Value::Str(v.to_string()))).collect();
+            let attributes: Vec<_> = attributes
+                .iter()
+                .map(|(k, v)| (k.to_string(), Value::Str(v.to_string())))
+                .collect();
             assert_eq!(service_name(&attributes), expected, "{attributes:?}");
         }
-        assert_eq!(service_name(&[("service.name".into(), Value::Int(7))]), "unknown_service");
+        assert_eq!(
+            service_name(&[("service.name".into(), Value::Int(7))]),
+            "unknown_service"
+        );
     }
 }

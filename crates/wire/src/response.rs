@@ -8,8 +8,8 @@ use crate::Format;
 
 /// Builds the response body for a successful OTLP export.
 ///
-/// If nothing was rejected and there is no message, the response is empty, as OTLP requires. A message without
-/// rejections is a warning.
+/// If nothing was rejected and there is no message, the response is empty, as OTLP requires. A
+/// message without rejections is a warning.
 pub fn export(signal: Signal, format: Format, rejected: u64, message: &str) -> Vec<u8> {
     let partial = rejected > 0 || !message.is_empty();
     let mut out = Vec::new();
@@ -31,7 +31,8 @@ pub fn export(signal: Signal, format: Format, rejected: u64, message: &str) -> V
             };
             // Quote the count, because protobuf's JSON encodes 64-bit integers as strings.
             out.extend_from_slice(
-                format!("{{\"partialSuccess\":{{\"{field}\":\"{rejected}\",\"errorMessage\":").as_bytes(),
+                format!("{{\"partialSuccess\":{{\"{field}\":\"{rejected}\",\"errorMessage\":")
+                    .as_bytes(),
             );
             json::write_str(&mut out, message);
             out.extend_from_slice(b"}}");
@@ -41,8 +42,8 @@ pub fn export(signal: Signal, format: Format, rejected: u64, message: &str) -> V
     out
 }
 
-/// Builds the response body for a failed request: a `google.rpc.Status`, with `RetryInfo` if the client should retry.
-/// The protobuf form is also used for the header `grpc-status-details-bin`.
+/// Builds the response body for a failed request: a `google.rpc.Status`, with `RetryInfo` if the
+/// client should retry. The protobuf form is also used for the header `grpc-status-details-bin`.
 pub fn status(format: Format, code: u8, message: &str, retry_after: Option<Duration>) -> Vec<u8> {
     const RETRY_INFO: &str = "type.googleapis.com/google.rpc.RetryInfo";
     let mut out = Vec::new();
@@ -109,8 +110,14 @@ mod tests {
         assert!(export(Signal::Logs, Format::Protobuf, 0, "").is_empty());
         assert_eq!(export(Signal::Traces, Format::Json, 0, ""), b"{}");
         let bytes = export(Signal::Logs, Format::Protobuf, 300, "why \"so\"");
-        let partial = ExportLogsServiceResponse::decode(&bytes[..]).unwrap().partial_success.unwrap();
-        assert_eq!((partial.rejected_log_records, partial.error_message.as_str()), (300, "why \"so\""));
+        let partial = ExportLogsServiceResponse::decode(&bytes[..])
+            .unwrap()
+            .partial_success
+            .unwrap();
+        assert_eq!(
+            (partial.rejected_log_records, partial.error_message.as_str()),
+            (300, "why \"so\"")
+        );
         let json = export(Signal::Metrics, Format::Json, 3, "why \"so\"");
         assert_eq!(
             String::from_utf8(json).unwrap(),
@@ -120,7 +127,12 @@ mod tests {
 
     #[test]
     fn statuses() {
-        let json = status(Format::Json, 8, "slow down", Some(Duration::from_millis(1500)));
+        let json = status(
+            Format::Json,
+            8,
+            "slow down",
+            Some(Duration::from_millis(1500)),
+        );
         assert_eq!(
             String::from_utf8(json).unwrap(),
             r#"{"code":8,"message":"slow down","details":[{"@type":"type.googleapis.com/google.rpc.RetryInfo","retryDelay":"1.500000000s"}]}"#

@@ -13,26 +13,31 @@ use crate::decoded::Reason;
 use crate::fault::{Fault, Result};
 use crate::{AttributeLimits, DecodeOptions};
 
-/// Writes the attributes of a request's records, and remembers their keys from one record to the next.
+/// Writes the attributes of a request's records, and remembers their keys from one record to the
+/// next.
 pub(crate) struct Rows<'a> {
     pub options: &'a DecodeOptions,
-    /// Whether to validate each string as UTF-8 at once, instead of all strings at the end (see [`Rows::text`]).
+    /// Whether to validate each string as UTF-8 at once, instead of all strings at the end (see
+    /// [`Rows::text`]).
     pub strict: bool,
-    /// Whether the attributes are labels of a metric series. If so, a record is rejected if it has an empty key or a
-    /// value that is too long.
+    /// Whether the attributes are labels of a metric series. If so, a record is rejected if it has
+    /// an empty key or a value that is too long.
     labels: bool,
     limits: AttributeLimits,
-    /// Whether the batch's text buffer contains binary values. If so, it cannot be validated as one UTF-8 string.
+    /// Whether the batch's text buffer contains binary values. If so, it cannot be validated as one
+    /// UTF-8 string.
     pub recheck: bool,
     /// The number of values that were truncated to the length limit.
     pub cut_values: u64,
     /// The number of invalid ids that were dropped.
     pub dropped_ids: u64,
-    /// The previous record's keys, by position. Most records have the same keys, so this saves hash lookups.
+    /// The previous record's keys, by position. Most records have the same keys, so this saves hash
+    /// lookups.
     sequence: Vec<(&'a [u8], u32)>,
     position: usize,
     ids: HashMap<&'a [u8], u32, foldhash::fast::RandomState>,
-    /// For each key, the last record that had it. It is used to detect duplicate keys within a record.
+    /// For each key, the last record that had it. It is used to detect duplicate keys within a
+    /// record.
     last_record: Vec<u64>,
     record: u64,
 }
@@ -53,7 +58,11 @@ impl<'a> Rows<'a> {
             options,
             strict,
             labels,
-            limits: if labels { options.labels } else { options.attributes },
+            limits: if labels {
+                options.labels
+            } else {
+                options.attributes
+            },
             recheck: false,
             cut_values: 0,
             dropped_ids: 0,
@@ -70,7 +79,11 @@ impl<'a> Rows<'a> {
     pub fn begin(&mut self, common: &Common) -> Mark {
         self.position = 0;
         self.record += 1;
-        Mark { text: common.arena.len(), cut_values: self.cut_values, dropped_ids: self.dropped_ids }
+        Mark {
+            text: common.arena.len(),
+            cut_values: self.cut_values,
+            dropped_ids: self.dropped_ids,
+        }
     }
 
     /// Removes the attributes and text of a rejected record from the batch.
@@ -84,9 +97,9 @@ impl<'a> Rows<'a> {
 
     /// Copies a string into the batch's text buffer.
     ///
-    /// Validating each short string as UTF-8 would be the largest cost of decoding. So the first pass only checks that
-    /// no string begins inside a character. All text is then validated at once. If that fails, the request is decoded
-    /// again, and each string is checked.
+    /// Validating each short string as UTF-8 would be the largest cost of decoding. So the first
+    /// pass only checks that no string begins inside a character. All text is then validated at
+    /// once. If that fails, the request is decoded again, and each string is checked.
     #[inline(always)]
     pub fn text(&self, bytes: &[u8], common: &mut Common) -> Result<Ref> {
         if self.strict {
@@ -99,10 +112,15 @@ impl<'a> Rows<'a> {
         Ok(common.arena.push(bytes))
     }
 
-    /// Adds an attribute, a KeyValue message, to the current record. A duplicate key keeps its first position and its
-    /// last value.
+    /// Adds an attribute, a KeyValue message, to the current record. A duplicate key keeps its
+    /// first position and its last value.
     #[inline(always)]
-    pub fn add(&mut self, bytes: &'a [u8], attributes: &mut Attributes, common: &mut Common) -> Result<()> {
+    pub fn add(
+        &mut self,
+        bytes: &'a [u8],
+        attributes: &mut Attributes,
+        common: &mut Common,
+    ) -> Result<()> {
         if self.position >= self.limits.count {
             return Err(any::too_many(&self.limits));
         }
@@ -113,9 +131,10 @@ impl<'a> Rows<'a> {
         };
         self.position += 1;
         let (kind, bits) = match value {
-            Any::Str(text) if text.len() <= self.limits.value_bytes => {
-                (Kind::Str, self.text(text, common).map_err(|f| any::named(f, key))?.0)
-            }
+            Any::Str(text) if text.len() <= self.limits.value_bytes => (
+                Kind::Str,
+                self.text(text, common).map_err(|f| any::named(f, key))?.0,
+            ),
             Any::Int(v) => (Kind::Int, v as u64),
             Any::Double(v) => (Kind::Double, v.to_bits()),
             Any::Bool(v) => (Kind::Bool, u64::from(v)),
@@ -131,7 +150,8 @@ impl<'a> Rows<'a> {
         Ok(())
     }
 
-    /// Looks up a key in the hash map. This slow path runs if the previous record had another key at this position.
+    /// Looks up a key in the hash map. This slow path runs if the previous record had another key
+    /// at this position.
     #[inline(never)]
     fn find(&mut self, key: &'a [u8], common: &mut Common) -> Result<u32> {
         let id = match self.ids.get(key) {
@@ -141,7 +161,8 @@ impl<'a> Rows<'a> {
         if let Some(entry) = self.sequence.get_mut(self.position) {
             *entry = (key, id);
         } else {
-            // Attribute keys are read in order, so appending caches this key at its position within the record.
+            // Attribute keys are read in order, so appending caches this key at its position within
+            // the record.
             self.sequence.push((key, id));
         }
         Ok(id)
@@ -149,21 +170,30 @@ impl<'a> Rows<'a> {
 
     fn insert(&mut self, key: &'a [u8], common: &mut Common) -> Result<u32> {
         if key.is_empty() && self.labels {
-            let text = "is an attribute without a key, and would be a label without a name: name it";
-            return Err(any::named(Fault::rejected(Reason::InvalidLabel, "", text), key));
+            let text =
+                "is an attribute without a key, and would be a label without a name: name it";
+            return Err(any::named(
+                Fault::rejected(Reason::InvalidLabel, "", text),
+                key,
+            ));
         }
         if key.len() > self.limits.key_bytes {
             return Err(any::key_too_long(key, &self.limits));
         }
         if self.ids.len() >= self.options.max_keys {
             let limit = self.options.max_keys;
-            let text =
-                format!("is one key too many: a request may have {limit}; use fewer keys, or send smaller batches");
-            return Err(any::named(Fault::rejected(Reason::TooManyKeys, "", text), key));
+            let text = format!(
+                "is one key too many: a request may have {limit}; use fewer keys, or send smaller batches"
+            );
+            return Err(any::named(
+                Fault::rejected(Reason::TooManyKeys, "", text),
+                key,
+            ));
         }
         let id = common.keys.id(utf8(key).map_err(|f| any::named(f, key))?);
         self.ids.insert(key, id);
-        self.last_record.resize(self.last_record.len().max(id as usize + 1), 0);
+        self.last_record
+            .resize(self.last_record.len().max(id as usize + 1), 0);
         Ok(id)
     }
 
@@ -189,14 +219,23 @@ impl<'a> Rows<'a> {
                     self.cut_values += 1;
                 }
                 self.recheck |= !bytes.is_ascii();
-                (Kind::Bytes, common.arena.push(&bytes[..bytes.len().min(limit)]).0)
+                (
+                    Kind::Bytes,
+                    common.arena.push(&bytes[..bytes.len().min(limit)]).0,
+                )
             }
             Any::Array(bytes) | Any::Map(bytes) if bytes.len() > limit => {
                 return Err(any::value_too_long(bytes.len(), &self.limits));
             }
             Any::Array(_) | Any::Map(_) => {
                 let value = any::owned(value, 0, self.options)?;
-                (Kind::Json, common.arena.push_with(|out| json::write_value(out, &value)).0)
+                (
+                    Kind::Json,
+                    common
+                        .arena
+                        .push_with(|out| json::write_value(out, &value))
+                        .0,
+                )
             }
             _ => (Kind::Null, 0),
         })

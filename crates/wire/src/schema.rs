@@ -1,7 +1,8 @@
 //! Lists the field names, numbers and types of OTLP's protobuf messages (opentelemetry-proto 1.x).
 //! `remote_write::schema` does the same for remote write.
 //!
-//! The decoders use the tags, error messages use the names, and the JSON converter uses the whole table.
+//! The decoders use the tags, error messages use the names, and the JSON converter uses the whole
+//! table.
 
 /// Describes a protobuf message type.
 pub(crate) struct Message {
@@ -43,7 +44,12 @@ impl Kind {
     /// Returns the wire type of one value.
     pub const fn wire(&self) -> u32 {
         match self {
-            Kind::Bool | Kind::Int64 | Kind::Uint32 | Kind::Uint64 | Kind::Sint32 | Kind::Enum(_) => 0,
+            Kind::Bool
+            | Kind::Int64
+            | Kind::Uint32
+            | Kind::Uint64
+            | Kind::Sint32
+            | Kind::Enum(_) => 0,
             Kind::Fixed64 | Kind::Sfixed64 | Kind::Double => 1,
             Kind::String | Kind::Bytes | Kind::Id | Kind::Message(_) => 2,
             Kind::Fixed32 => 5,
@@ -57,9 +63,12 @@ impl Message {
         self.fields.iter().find(|f| f.number == number)
     }
 
-    /// Finds the field for a JSON key. Accepts OTLP's lowerCamelCase and the spelling of the .proto file.
+    /// Finds the field for a JSON key. Accepts OTLP's lowerCamelCase and the spelling of the .proto
+    /// file.
     pub fn field_by_key(&self, key: &str) -> Option<&'static Field> {
-        self.fields.iter().find(|f| f.name == key || is_camel_case_of(key, f.name))
+        self.fields
+            .iter()
+            .find(|f| f.name == key || is_camel_case_of(key, f.name))
     }
 }
 
@@ -80,8 +89,8 @@ fn is_camel_case_of(key: &str, name: &str) -> bool {
     key.next().is_none()
 }
 
-/// Defines a module for each protobuf message. The module lists the message's fields, and has a constant with the tag
-/// of each field. The constants are named as in the .proto file.
+/// Defines a module for each protobuf message. The module lists the message's fields, and has a
+/// constant with the tag of each field. The constants are named as in the .proto file.
 macro_rules! messages {
     ($($message:ident { $($name:ident = $number:literal $kind:expr $(, $repeated:ident)?;)* })*) => {
         $(
@@ -336,10 +345,14 @@ pub(crate) const SPAN_KINDS: &[&str] = &[
 ];
 
 /// The names of OTLP's status codes, indexed by their enum value.
-pub(crate) const STATUS_CODES: &[&str] = &["STATUS_CODE_UNSET", "STATUS_CODE_OK", "STATUS_CODE_ERROR"];
+pub(crate) const STATUS_CODES: &[&str] =
+    &["STATUS_CODE_UNSET", "STATUS_CODE_OK", "STATUS_CODE_ERROR"];
 
-const TEMPORALITIES: &[&str] =
-    &["AGGREGATION_TEMPORALITY_UNSPECIFIED", "AGGREGATION_TEMPORALITY_DELTA", "AGGREGATION_TEMPORALITY_CUMULATIVE"];
+const TEMPORALITIES: &[&str] = &[
+    "AGGREGATION_TEMPORALITY_UNSPECIFIED",
+    "AGGREGATION_TEMPORALITY_DELTA",
+    "AGGREGATION_TEMPORALITY_CUMULATIVE",
+];
 
 const SEVERITY_NUMBERS: &[&str] = &[
     "SEVERITY_NUMBER_UNSPECIFIED",

@@ -1,9 +1,9 @@
 //! The identity of metric series: a hash that does not depend on the order of attributes.
 //!
-//! The hash is stored, so its inputs must never change. Each attribute is hashed with XXH3-128 over the value's bytes,
-//! seeded with XXH3-64 of the key and the kind. These hashes are summed. The final XXH3-128 covers the sums for
-//! resource, scope and point, and the metric's name, unit, type, temporality and monotonicity. Description, metadata
-//! and schema URLs are excluded.
+//! The hash is stored, so its inputs must never change. Each attribute is hashed with XXH3-128 over
+//! the value's bytes, seeded with XXH3-64 of the key and the kind. These hashes are summed. The
+//! final XXH3-128 covers the sums for resource, scope and point, and the metric's name, unit, type,
+//! temporality and monotonicity. Description, metadata and schema URLs are excluded.
 
 use bonghwa_model::attributes::Attributes;
 use bonghwa_model::batch::{Common, Resource, Scope};
@@ -22,10 +22,17 @@ impl KeyHashes {
     pub fn open_row(&mut self, attributes: &Attributes, common: &Common) -> u128 {
         let names = common.keys.names();
         if self.0.len() < names.len() {
-            self.0.extend(names[self.0.len()..].iter().map(|name| xxh3_64(name.as_bytes())));
+            self.0.extend(
+                names[self.0.len()..]
+                    .iter()
+                    .map(|name| xxh3_64(name.as_bytes())),
+            );
         }
         let start = attributes.ends.last().copied().unwrap_or(0) as usize;
-        let entries = attributes.keys[start..].iter().zip(&attributes.kinds[start..]).zip(&attributes.values[start..]);
+        let entries = attributes.keys[start..]
+            .iter()
+            .zip(&attributes.kinds[start..])
+            .zip(&attributes.values[start..]);
         let mut sum = 0u128;
         for ((key, kind), bits) in entries {
             let key = self.0[*key as usize];
@@ -52,7 +59,13 @@ fn entry(key: u64, kind: u8, value: &[u8]) -> u128 {
 fn values(attributes: &[(String, Value)]) -> u128 {
     let mut sum = 0u128;
     for (key, value) in attributes {
-        let bits = |bits: u64| entry(xxh3_64(key.as_bytes()), value.kind() as u8, &bits.to_le_bytes());
+        let bits = |bits: u64| {
+            entry(
+                xxh3_64(key.as_bytes()),
+                value.kind() as u8,
+                &bits.to_le_bytes(),
+            )
+        };
         let bytes = |bytes: &[u8]| entry(xxh3_64(key.as_bytes()), value.kind() as u8, bytes);
         sum = sum.wrapping_add(match value {
             Value::Null => bits(0),
@@ -87,7 +100,11 @@ pub(crate) fn metric(sender: u128, metric: &Metric) -> u128 {
     input.extend_from_slice(&sender.to_le_bytes());
     put(&mut input, &metric.name);
     put(&mut input, &metric.unit);
-    input.extend_from_slice(&[metric.metric_type as u8, metric.temporality, u8::from(metric.monotonic)]);
+    input.extend_from_slice(&[
+        metric.metric_type as u8,
+        metric.temporality,
+        u8::from(metric.monotonic),
+    ]);
     xxh3_128(&input)
 }
 
@@ -106,5 +123,6 @@ fn put(input: &mut Vec<u8>, text: &str) {
     input.extend_from_slice(text.as_bytes());
 }
 
-// `open_row` uses these enum values to tell which attribute types are stored in the batch's text buffer.
+// `open_row` uses these enum values to tell which attribute types are stored in the batch's text
+// buffer.
 const _: () = assert!(Kind::Str as u8 == 1 && Kind::Bytes as u8 == 5 && Kind::Json as u8 == 6);

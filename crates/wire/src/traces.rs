@@ -29,8 +29,8 @@ impl<'a> Sink<'a> for SpanBatch {
     fn record(&mut self, bytes: &'a [u8], walk: &mut Walk<'a>) -> Result<()> {
         let mut row = SpanRow::default();
         let (mut start, mut end) = (0, 0);
-        // Protobuf allows other fields between a span's events or links. The events are stored as one JSON array, and
-        // the links as another.
+        // Protobuf allows other fields between a span's events or links. The events are stored as
+        // one JSON array, and the links as another.
         let (mut events, mut links): (&[u8], &[u8]) = (b"", b"");
         let mut c = Cursor::new(bytes, &span::MESSAGE);
         while c.more() {
@@ -41,18 +41,25 @@ impl<'a> Sink<'a> for SpanBatch {
                 span::parent_span_id => row.parent_span_id = c.id()?,
                 span::flags => row.flags = c.fixed32()?,
                 span::trace_state => {
-                    row.trace_state =
-                        walk.rows.text(c.bytes()?, &mut self.common).map_err(|f| f.under("trace_state"))?;
+                    row.trace_state = walk
+                        .rows
+                        .text(c.bytes()?, &mut self.common)
+                        .map_err(|f| f.under("trace_state"))?;
                 }
                 span::name => {
-                    row.name = walk.rows.text(c.bytes()?, &mut self.common).map_err(|f| f.under("name"))?;
+                    row.name = walk
+                        .rows
+                        .text(c.bytes()?, &mut self.common)
+                        .map_err(|f| f.under("name"))?;
                 }
                 span::kind => row.kind = c.enumeration(5)?,
                 span::start_time_unix_nano => start = c.fixed64()?,
                 span::end_time_unix_nano => end = c.fixed64()?,
                 span::attributes => {
                     let pair = c.bytes()?;
-                    walk.rows.add(pair, &mut self.attributes, &mut self.common).map_err(|f| f.under("attributes"))?;
+                    walk.rows
+                        .add(pair, &mut self.attributes, &mut self.common)
+                        .map_err(|f| f.under("attributes"))?;
                 }
                 span::dropped_attributes_count => row.dropped_attributes = c.varint()? as u32,
                 span::dropped_events_count => row.dropped_events = c.varint()? as u32,
@@ -87,16 +94,31 @@ impl<'a> Sink<'a> for SpanBatch {
             return Err(no_time("start_time_unix_nano"));
         }
         row.start_time = walk.times.check(start, "start_time_unix_nano")?;
-        // Accept a span that ends before it starts. The sender's clock can cause this, so the times are stored as sent.
+        // Accept a span that ends before it starts. The sender's clock can cause this, so the times
+        // are stored as sent.
         row.end_time = match end {
             0 => 0,
             end => walk.times.check_ahead(end, "end_time_unix_nano")?,
         };
         if !events.is_empty() {
-            row.events = list(events, span::events, "events", &mut self.common, walk.options, write_event)?;
+            row.events = list(
+                events,
+                span::events,
+                "events",
+                &mut self.common,
+                walk.options,
+                write_event,
+            )?;
         }
         if !links.is_empty() {
-            row.links = list(links, span::links, "links", &mut self.common, walk.options, write_link)?;
+            row.links = list(
+                links,
+                span::links,
+                "links",
+                &mut self.common,
+                walk.options,
+                write_link,
+            )?;
         }
         self.push_row(row);
         Ok(())
@@ -115,7 +137,12 @@ fn read_status<'a>(bytes: &'a [u8], common: &mut Common, walk: &Walk<'a>) -> Res
     while c.more() {
         match c.tag()? {
             status::code => code = c.enumeration(2)?,
-            status::message => message = walk.rows.text(c.bytes()?, common).map_err(|f| f.under("message"))?,
+            status::message => {
+                message = walk
+                    .rows
+                    .text(c.bytes()?, common)
+                    .map_err(|f| f.under("message"))?
+            }
             _ => c.skip()?,
         }
     }
@@ -164,7 +191,9 @@ fn write_event(bytes: &[u8], out: &mut Vec<u8>, options: &DecodeOptions) -> Resu
             event::time_unix_nano => time = c.fixed64()?,
             event::name => name = c.str()?,
             event::attributes => {
-                attributes.add_attribute(c.bytes()?, options).map_err(|f| f.under("attributes"))?;
+                attributes
+                    .add_attribute(c.bytes()?, options)
+                    .map_err(|f| f.under("attributes"))?;
             }
             event::dropped_attributes_count => dropped = c.varint()? as u32,
             _ => c.skip()?,
@@ -193,7 +222,9 @@ fn write_link(bytes: &[u8], out: &mut Vec<u8>, options: &DecodeOptions) -> Resul
             link::span_id => span_id = c.id::<8>()?,
             link::trace_state => trace_state = c.str()?,
             link::attributes => {
-                attributes.add_attribute(c.bytes()?, options).map_err(|f| f.under("attributes"))?;
+                attributes
+                    .add_attribute(c.bytes()?, options)
+                    .map_err(|f| f.under("attributes"))?;
             }
             link::dropped_attributes_count => dropped = c.varint()? as u32,
             link::flags => flags = c.fixed32()?,

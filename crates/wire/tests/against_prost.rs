@@ -39,7 +39,13 @@ fn rows_only(batch: &Batch) -> Vec<Vec<(String, bonghwa_model::Kind, String)>> {
 
 fn check_json(signal: Signal, json: &[u8], protobuf: &Decoded) -> Result<(), TestCaseError> {
     let decoded = decode_json(signal, json, &options()).unwrap();
-    prop_assert_eq!(decoded.rejected, protobuf.rejected, "{}\n{}", decoded.message(), String::from_utf8_lossy(json));
+    prop_assert_eq!(
+        decoded.rejected,
+        protobuf.rejected,
+        "{}\n{}",
+        decoded.message(),
+        String::from_utf8_lossy(json)
+    );
     prop_assert_eq!(rows::of(&decoded.batch), rows::of(&protobuf.batch));
     if let (Batch::Metrics(a), Batch::Metrics(b)) = (&decoded.batch, &protobuf.batch) {
         prop_assert_eq!(&a.series, &b.series);
@@ -47,7 +53,8 @@ fn check_json(signal: Signal, json: &[u8], protobuf: &Decoded) -> Result<(), Tes
     Ok(())
 }
 
-/// Tests the decoder with the request truncated at each position, and with each byte corrupted in turn.
+/// Tests the decoder with the request truncated at each position, and with each byte corrupted in
+/// turn.
 fn damage(signal: Signal, bytes: &[u8]) {
     for cut in 0..bytes.len() {
         if let Ok(decoded) = decode(signal, &bytes[..cut], &options()) {
@@ -64,23 +71,33 @@ fn damage(signal: Signal, bytes: &[u8]) {
 }
 
 /// Generates some requests that are short enough to damage each byte in turn.
-fn some<T: std::fmt::Debug>(requests: impl Strategy<Value = T>, encode: impl Fn(T) -> Vec<u8>) -> Vec<Vec<u8>> {
+fn some<T: std::fmt::Debug>(
+    requests: impl Strategy<Value = T>,
+    encode: impl Fn(T) -> Vec<u8>,
+) -> Vec<Vec<u8>> {
     let mut runner = TestRunner::deterministic();
     let bytes = || encode(requests.new_tree(&mut runner).unwrap().current());
-    std::iter::repeat_with(bytes).filter(|b| (100..2000).contains(&b.len())).take(6).collect()
+    std::iter::repeat_with(bytes)
+        .filter(|b| (100..2000).contains(&b.len()))
+        .take(6)
+        .collect()
 }
 
 #[test]
 fn damage_never_panics() {
-    for bytes in some(random::logs(), |resource_logs| ExportLogsServiceRequest { resource_logs }.encode_to_vec()) {
+    for bytes in some(random::logs(), |resource_logs| {
+        ExportLogsServiceRequest { resource_logs }.encode_to_vec()
+    }) {
         damage(Signal::Logs, &bytes);
     }
-    for bytes in some(random::traces(), |resource_spans| ExportTraceServiceRequest { resource_spans }.encode_to_vec()) {
+    for bytes in some(random::traces(), |resource_spans| {
+        ExportTraceServiceRequest { resource_spans }.encode_to_vec()
+    }) {
         damage(Signal::Traces, &bytes);
     }
-    for bytes in
-        some(random::metrics(), |resource_metrics| ExportMetricsServiceRequest { resource_metrics }.encode_to_vec())
-    {
+    for bytes in some(random::metrics(), |resource_metrics| {
+        ExportMetricsServiceRequest { resource_metrics }.encode_to_vec()
+    }) {
         damage(Signal::Metrics, &bytes);
     }
 }

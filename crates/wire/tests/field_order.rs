@@ -27,8 +27,15 @@ fn request(point: &[u8]) -> Vec<u8> {
 
 #[test]
 fn exemplars_before_packed_lists() {
-    let exemplar = Exemplar { time_unix_nano: NOW, value: Some(Value::AsDouble(1.5)), ..Exemplar::default() };
-    let exemplars = HistogramDataPoint { exemplars: vec![exemplar], ..HistogramDataPoint::default() };
+    let exemplar = Exemplar {
+        time_unix_nano: NOW,
+        value: Some(Value::AsDouble(1.5)),
+        ..Exemplar::default()
+    };
+    let exemplars = HistogramDataPoint {
+        exemplars: vec![exemplar],
+        ..HistogramDataPoint::default()
+    };
     let lists = HistogramDataPoint {
         time_unix_nano: NOW,
         count: 3,
@@ -36,15 +43,27 @@ fn exemplars_before_packed_lists() {
         bucket_counts: vec![1, 1, 1],
         ..HistogramDataPoint::default()
     };
-    let options = DecodeOptions { now_ns: NOW as i64, ..DecodeOptions::default() };
+    let options = DecodeOptions {
+        now_ns: NOW as i64,
+        ..DecodeOptions::default()
+    };
     let (first, second) = (exemplars.encode_to_vec(), lists.encode_to_vec());
-    let [usual, reversed] = [[second.clone(), first.clone()].concat(), [first, second].concat()].map(|point| {
+    let [usual, reversed] = [
+        [second.clone(), first.clone()].concat(),
+        [first, second].concat(),
+    ]
+    .map(|point| {
         let decoded = decode(Signal::Metrics, &request(&point), &options).unwrap();
         assert_eq!(decoded.rejected, 0, "{}", decoded.message());
-        let Batch::Metrics(batch) = decoded.batch else { panic!("not metrics") };
+        let Batch::Metrics(batch) = decoded.batch else {
+            panic!("not metrics")
+        };
         let text = |reference| batch.common.arena.str(reference).to_owned();
         (text(batch.buckets[0]), text(batch.exemplars[0]))
     });
     assert_eq!(usual, reversed);
-    assert!(usual.0.contains("[1.0,2.0]") && usual.1.contains("1.5"), "{usual:?}");
+    assert!(
+        usual.0.contains("[1.0,2.0]") && usual.1.contains("1.5"),
+        "{usual:?}"
+    );
 }

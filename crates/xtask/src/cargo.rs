@@ -12,9 +12,14 @@ use crate::{progress, setup};
 /// Returns the repository's root.
 pub fn root() -> PathBuf {
     // Set at run time by `cargo run`; a binary that was moved runs where it was built.
-    let manifest = std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or_else(|| env!("CARGO_MANIFEST_DIR").into());
+    let manifest =
+        std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or_else(|| env!("CARGO_MANIFEST_DIR").into());
     let manifest = PathBuf::from(manifest);
-    manifest.ancestors().nth(2).map(Path::to_path_buf).unwrap_or(manifest)
+    manifest
+        .ancestors()
+        .nth(2)
+        .map(Path::to_path_buf)
+        .unwrap_or(manifest)
 }
 
 /// Returns `CARGO_TARGET_DIR`, or `~/.cache/bonghwa/target`.
@@ -39,7 +44,9 @@ pub fn cargo(task: &str) -> Result<Command> {
     command.env("BONGHWA_CACHE", setup::cache()?);
     // The variables that cargo set for xtask do not apply to the child process.
     for (name, _) in std::env::vars_os() {
-        let stale = name.to_str().is_some_and(|n| n.starts_with("CARGO_PKG_") || n.starts_with("CARGO_MANIFEST_"));
+        let stale = name
+            .to_str()
+            .is_some_and(|n| n.starts_with("CARGO_PKG_") || n.starts_with("CARGO_MANIFEST_"));
         if stale {
             command.env_remove(name);
         }
@@ -52,18 +59,33 @@ pub fn build_server() -> Result<()> {
     build(None, &["bonghwa"])
 }
 
-/// Builds programs of the server's package and of another one. The server's package is always named, because its
-/// dependencies have the features that all tests need (a test checks that): so no dependency is compiled twice.
+/// Builds programs of the server's package and of another one. The server's package is always
+/// named, because its dependencies have the features that all tests need (a test checks that): so
+/// no dependency is compiled twice.
 fn build(package: Option<&str>, programs: &[&str]) -> Result<()> {
-    let packages = ["bonghwa"].into_iter().chain(package).flat_map(|package| ["--package", package]);
+    let packages = ["bonghwa"]
+        .into_iter()
+        .chain(package)
+        .flat_map(|package| ["--package", package]);
     let programs = programs.iter().flat_map(|program| ["--bin", program]);
-    progress::show(cargo("build")?.args(["--release", "--locked"]).args(packages).args(programs))
+    progress::show(
+        cargo("build")?
+            .args(["--release", "--locked"])
+            .args(packages)
+            .args(programs),
+    )
 }
 
 /// Builds and runs the tests.
 pub fn test(args: &[String]) -> Result<()> {
     // The end-to-end tests start the server's binary, which `cargo test` alone may not build.
-    progress::show(cargo("build")?.args(["--release", "--workspace", "--bins", "--tests", "--examples"]))?;
+    progress::show(cargo("build")?.args([
+        "--release",
+        "--workspace",
+        "--bins",
+        "--tests",
+        "--examples",
+    ]))?;
     let mut test = cargo("test")?;
     test.args(["--release", "--no-fail-fast"]);
     if !args.iter().any(|a| a == "-p" || a == "--package") {
@@ -81,7 +103,14 @@ pub fn format() -> Result<()> {
 
 /// Runs Clippy, and treats warnings as errors.
 pub fn clippy() -> Result<()> {
-    let args = ["--release", "--workspace", "--all-targets", "--", "-D", "warnings"];
+    let args = [
+        "--release",
+        "--workspace",
+        "--all-targets",
+        "--",
+        "-D",
+        "warnings",
+    ];
     progress::show(cargo("clippy")?.args(args))
 }
 
@@ -89,15 +118,26 @@ pub fn clippy() -> Result<()> {
 pub fn docs() -> Result<()> {
     let mut doc = cargo("doc")?;
     // Private items are documented too, so a link to one leads somewhere.
-    doc.env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links");
-    progress::show(doc.args(["--release", "--workspace", "--no-deps", "--document-private-items"]))
+    doc.env(
+        "RUSTDOCFLAGS",
+        "-D warnings -A rustdoc::private_intra_doc_links",
+    );
+    progress::show(doc.args([
+        "--release",
+        "--workspace",
+        "--no-deps",
+        "--document-private-items",
+    ]))
 }
 
 /// Runs the benchmarks' binary.
 pub fn bench(args: &[String]) -> Result<()> {
     build(Some("bonghwa-benches"), &["bonghwa", "bench"])?;
     let mut run = Command::new(target_dir()?.join("release/bench"));
-    run.args(args).current_dir(root()).env("BONGHWA_CACHE", setup::cache()?).env("BONGHWA_BIN", server()?);
+    run.args(args)
+        .current_dir(root())
+        .env("BONGHWA_CACHE", setup::cache()?)
+        .env("BONGHWA_BIN", server()?);
     progress::show(&mut run).context("the benchmark failed")
 }
 

@@ -1,4 +1,5 @@
-//! Unpacks the Debian programs that the tests run into the tools cache. Installing them would start their services.
+//! Unpacks the Debian programs that the tests run into the tools cache. Installing them would start
+//! their services.
 
 use std::process::Command;
 
@@ -52,9 +53,18 @@ impl Unpacked {
             return Ok(());
         }
         if !runs("apt-get", &["--version"]) || !runs("dpkg-deb", &["--version"]) {
-            bail!("put {} where the tests look, and start again: {}", self.title, program.display());
+            bail!(
+                "put {} where the tests look, and start again: {}",
+                self.title,
+                program.display()
+            );
         }
-        say(&format!("unpacking {} into {}: {}", self.title, dir.display(), self.reason));
+        say(&format!(
+            "unpacking {} into {}: {}",
+            self.title,
+            dir.display(),
+            self.reason
+        ));
         let download = cache()?.join("download");
         for dir in [&dir, &download] {
             if dir.exists() {
@@ -65,15 +75,27 @@ impl Unpacked {
         let get = || {
             let mut get = Command::new("apt-get");
             get.args(["download", self.package]).current_dir(&download);
-            quietly(&format!("downloading Debian's package of {}", self.title), &mut get)
+            quietly(
+                &format!("downloading Debian's package of {}", self.title),
+                &mut get,
+            )
         };
         if get().is_err() {
             // The lists of packages may be old or not there at all.
             quietly("apt-get update", Command::new("apt-get").arg("update"))?;
             get()?;
         }
-        let package = std::fs::read_dir(&download)?.next().context("apt-get downloaded nothing")??.path();
-        quietly("unpacking it", Command::new("dpkg-deb").arg("--extract").arg(&package).arg(&dir))?;
+        let package = std::fs::read_dir(&download)?
+            .next()
+            .context("apt-get downloaded nothing")??
+            .path();
+        quietly(
+            "unpacking it",
+            Command::new("dpkg-deb")
+                .arg("--extract")
+                .arg(&package)
+                .arg(&dir),
+        )?;
         std::fs::remove_dir_all(&download)?;
         Ok(())
     }

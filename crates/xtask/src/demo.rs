@@ -35,7 +35,11 @@ impl Args {
     fn server(&self, data: &Path) -> Result<Command> {
         std::fs::create_dir_all(data)?;
         let log = File::create(data.join("demo.log"))?;
-        say(&format!("data in {}, the server's log in {}", data.display(), data.join("demo.log").display()));
+        say(&format!(
+            "data in {}, the server's log in {}",
+            data.display(),
+            data.join("demo.log").display()
+        ));
         let mut command = Command::new(cargo::server()?);
         command.arg("serve").arg("--data-dir").arg(data);
         // This variable is for set-up only. It is not a server setting.
@@ -51,10 +55,20 @@ impl Args {
         // The shop takes the place of Telegram, and prints the message.
         std::fs::write(data.join("demo-token"), "1:demo")?;
         command
-            .args(["--tenancy=single", "--telegram-chat-id=1", "--telegram-bot-token-file"])
+            .args([
+                "--tenancy=single",
+                "--telegram-chat-id=1",
+                "--telegram-bot-token-file",
+            ])
             .arg(data.join("demo-token"));
-        command.env("BONGHWA_RULER__TELEGRAM__API_URL", format!("http://{}", self.listen(7802)));
-        command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+        command.env(
+            "BONGHWA_RULER__TELEGRAM__API_URL",
+            format!("http://{}", self.listen(7802)),
+        );
+        command
+            .stdin(Stdio::null())
+            .stdout(log.try_clone()?)
+            .stderr(log);
         Ok(command)
     }
 
@@ -75,14 +89,23 @@ pub fn run(args: &Args) -> Result<()> {
     setup::build_tools()?;
     setup::python()?;
     cargo::build_server()?;
-    if args.once { once(args) } else { foreground(args) }
+    if args.once {
+        once(args)
+    } else {
+        foreground(args)
+    }
 }
 
-/// Replaces this process with the server, so that Ctrl-C stops it normally. The same Ctrl-C stops the shop.
+/// Replaces this process with the server, so that Ctrl-C stops it normally. The same Ctrl-C stops
+/// the shop.
 fn foreground(args: &Args) -> Result<()> {
     let data = std::env::current_dir()?.join(&args.data_dir);
     let mut server = args.server(&data)?;
-    args.shop()?.arg("--forever").stdin(Stdio::null()).spawn().context("starting the shop")?;
+    args.shop()?
+        .arg("--forever")
+        .stdin(Stdio::null())
+        .spawn()
+        .context("starting the shop")?;
     say("starting the server; Ctrl-C ends it");
     Err(server.exec()).context("starting the server")
 }

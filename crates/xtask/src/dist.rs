@@ -19,7 +19,8 @@ pub struct Args {
     /// Packs this server binary instead of building one
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
-    /// The packages' version, for example 0.1.0+20260131 for a nightly build [default: the server's]
+    /// The packages' version, for example 0.1.0+20260131 for a nightly build [default: the
+    /// server's]
     #[arg(long)]
     version: Option<String>,
 }
@@ -53,10 +54,18 @@ pub fn run(args: &Args) -> Result<()> {
         Some(version) => version.clone(),
         None => version(&binary)?,
     };
-    let release = Release { binary, version, time: time()? };
+    let release = Release {
+        binary,
+        version,
+        time: time()?,
+    };
     for package in release.pack(&std::path::absolute(&args.out)?)? {
         let bytes = fs::metadata(&package)?.len();
-        say(&format!("{} ({:.1} MB)", package.display(), bytes as f64 / 1e6));
+        say(&format!(
+            "{} ({:.1} MB)",
+            package.display(),
+            bytes as f64 / 1e6
+        ));
     }
     Ok(())
 }
@@ -67,7 +76,8 @@ struct Release {
     binary: PathBuf,
     /// The version, in the form that the server prints.
     version: String,
-    /// The time that all packed files get, in seconds since 1970, so that the same input gives the same packages.
+    /// The time that all packed files get, in seconds since 1970, so that the same input gives the
+    /// same packages.
     time: String,
 }
 
@@ -81,12 +91,16 @@ impl Release {
         let source = work.join("source");
         self.lay_out(&source)?;
         let mut rules = Command::new("debian/rules");
-        rules.arg("binary").current_dir(&source).env("SOURCE_DATE_EPOCH", &self.time);
+        rules
+            .arg("binary")
+            .current_dir(&source)
+            .env("SOURCE_DATE_EPOCH", &self.time);
         quietly("building the Debian package", &mut rules)?;
         let archive = self.archive(&work, &source)?;
         // debhelper writes the package beside the folder that it works in.
         let debian = only_file(&work, ".deb")?;
-        let packages = [debian, archive].map(|made| (out.join(made.file_name().unwrap_or_default()), made));
+        let packages =
+            [debian, archive].map(|made| (out.join(made.file_name().unwrap_or_default()), made));
         for (package, made) in &packages {
             fs::rename(made, package)?;
         }
@@ -98,9 +112,15 @@ impl Release {
     fn lay_out(&self, source: &Path) -> Result<()> {
         fs::create_dir_all(source.join("debian"))?;
         let mut install = Command::new("install");
-        install.args(["--strip", "--mode=0755"]).arg(&self.binary).arg(source.join("bonghwa"));
+        install
+            .args(["--strip", "--mode=0755"])
+            .arg(&self.binary)
+            .arg(source.join("bonghwa"));
         quietly("stripping the server", &mut install)?;
-        let values = [("@VERSION@", debian_version(&self.version)), ("@DATE@", self.date()?)];
+        let values = [
+            ("@VERSION@", debian_version(&self.version)),
+            ("@DATE@", self.date()?),
+        ];
         for file in fs::read_dir(cargo::root().join("deploy/debian"))? {
             let file = file?;
             let to = source.join("debian").join(file.file_name());
@@ -131,36 +151,71 @@ impl Release {
         }
         copy_docs(&dir)?;
         let found = fs::read_to_string(source.join("debian/bonghwa.substvars"))?;
-        let libraries = found.lines().find_map(|line| line.strip_prefix("shlibs:Depends="));
+        let libraries = found
+            .lines()
+            .find_map(|line| line.strip_prefix("shlibs:Depends="));
         let libraries = libraries.context("dh_shlibdeps found no library that the server needs")?;
-        fill(&dir.join("README.md"), &[("@VERSION@", self.version.clone()), ("@LIBRARIES@", libraries.into())])?;
+        fill(
+            &dir.join("README.md"),
+            &[
+                ("@VERSION@", self.version.clone()),
+                ("@LIBRARIES@", libraries.into()),
+            ],
+        )?;
         let archive = work.join(format!("{name}.tar.gz"));
         let mut tar = Command::new("tar");
-        tar.args(["--create", "--use-compress-program=gzip -n", "--sort=name", "--owner=root:0", "--group=root:0"]);
-        tar.args(["--mode=u=rwX,go=rX", &format!("--mtime=@{}", self.time), "--file"]).arg(&archive);
-        quietly("building the archive", tar.arg("--directory").arg(work).arg(&name))?;
+        tar.args([
+            "--create",
+            "--use-compress-program=gzip -n",
+            "--sort=name",
+            "--owner=root:0",
+            "--group=root:0",
+        ]);
+        tar.args([
+            "--mode=u=rwX,go=rX",
+            &format!("--mtime=@{}", self.time),
+            "--file",
+        ])
+        .arg(&archive);
+        quietly(
+            "building the archive",
+            tar.arg("--directory").arg(work).arg(&name),
+        )?;
         Ok(archive)
     }
 
     /// Returns the time as a Debian changelog writes it.
     fn date(&self) -> Result<String> {
-        output(Command::new("date").args(["--utc", "--rfc-email", &format!("--date=@{}", self.time)]))
+        output(Command::new("date").args([
+            "--utc",
+            "--rfc-email",
+            &format!("--date=@{}", self.time),
+        ]))
     }
 }
 
-/// Returns `SOURCE_DATE_EPOCH`, as other tools for reproducible packages read it, or the commit's time.
+/// Returns `SOURCE_DATE_EPOCH`, as other tools for reproducible packages read it, or the commit's
+/// time.
 fn time() -> Result<String> {
     match std::env::var("SOURCE_DATE_EPOCH") {
         Ok(time) => Ok(time),
-        Err(_) => output(Command::new("git").args(["log", "-1", "--format=%ct"]).current_dir(cargo::root()))
-            .context("the packed files need a time: set SOURCE_DATE_EPOCH, or run this in a git checkout"),
+        Err(_) => output(
+            Command::new("git")
+                .args(["log", "-1", "--format=%ct"])
+                .current_dir(cargo::root()),
+        )
+        .context(
+            "the packed files need a time: set SOURCE_DATE_EPOCH, or run this in a git checkout",
+        ),
     }
 }
 
 /// Returns the version that a server prints.
 fn version(binary: &Path) -> Result<String> {
     let line = output(Command::new(binary).arg("--version"))?;
-    let version = line.strip_prefix("bonghwa ").with_context(|| format!("{} is no bonghwa", binary.display()))?;
+    let version = line
+        .strip_prefix("bonghwa ")
+        .with_context(|| format!("{} is no bonghwa", binary.display()))?;
     Ok(version.to_owned())
 }
 
@@ -185,13 +240,25 @@ fn only_file(dir: &Path, ending: &str) -> Result<PathBuf> {
 }
 
 fn output(command: &mut Command) -> Result<String> {
-    let output = command.output().with_context(|| format!("starting {:?}", command.get_program()))?;
-    ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr).trim());
+    let output = command
+        .output()
+        .with_context(|| format!("starting {:?}", command.get_program()))?;
+    ensure!(
+        output.status.success(),
+        "{command:?}: {}",
+        String::from_utf8_lossy(&output.stderr).trim()
+    );
     Ok(String::from_utf8(output.stdout)?.trim().to_owned())
 }
 
 fn copy_docs(into: &Path) -> Result<()> {
-    quietly("copying the manual", Command::new("cp").arg("-R").arg(cargo::root().join("docs")).arg(into))
+    quietly(
+        "copying the manual",
+        Command::new("cp")
+            .arg("-R")
+            .arg(cargo::root().join("docs"))
+            .arg(into),
+    )
 }
 
 #[cfg(test)]
@@ -201,14 +268,20 @@ mod tests {
     /// Returns the last column of each line that a command prints.
     fn names(command: &mut Command) -> Vec<String> {
         let text = output(command).unwrap();
-        text.lines().filter_map(|line| Some(line.split_whitespace().last()?.to_owned())).collect()
+        text.lines()
+            .filter_map(|line| Some(line.split_whitespace().last()?.to_owned()))
+            .collect()
     }
 
     #[test]
     fn packages_have_the_server_its_service_and_its_licences() {
         tools().unwrap();
         let out = std::env::temp_dir().join(format!("xtask-dist-{}", std::process::id()));
-        let release = Release { binary: "/bin/true".into(), version: "1.2.0-rc.1".into(), time: "1700000000".into() };
+        let release = Release {
+            binary: "/bin/true".into(),
+            version: "1.2.0-rc.1".into(),
+            time: "1700000000".into(),
+        };
         let [debian, archive] = release.pack(&out).unwrap();
 
         let files = names(Command::new("dpkg-deb").arg("--contents").arg(&debian));
@@ -218,16 +291,41 @@ mod tests {
             "./usr/share/doc/bonghwa/copyright",
             "./usr/share/doc/bonghwa/LICENSES-OF-LIBRARIES.gz",
         ] {
-            assert!(files.iter().any(|f| f == file), "{file} is not among {files:?}");
+            assert!(
+                files.iter().any(|f| f == file),
+                "{file} is not among {files:?}"
+            );
         }
-        assert!(files.iter().any(|f| f.ends_with("lib/systemd/system/bonghwa.service")), "{files:?}");
-        let field = |name| output(Command::new("dpkg-deb").arg("--field").arg(&debian).arg(name)).unwrap();
+        assert!(
+            files
+                .iter()
+                .any(|f| f.ends_with("lib/systemd/system/bonghwa.service")),
+            "{files:?}"
+        );
+        let field = |name| {
+            output(
+                Command::new("dpkg-deb")
+                    .arg("--field")
+                    .arg(&debian)
+                    .arg(name),
+            )
+            .unwrap()
+        };
         assert_eq!(field("Version"), "1.2.0~rc.1");
-        assert!(field("Depends").contains("libc6 (>= 2."), "{}", field("Depends"));
+        assert!(
+            field("Depends").contains("libc6 (>= 2."),
+            "{}",
+            field("Depends")
+        );
 
         let name = format!("bonghwa-1.2.0-rc.1-{}-linux", std::env::consts::ARCH);
         assert_eq!(archive, out.join(format!("{name}.tar.gz")));
-        let mut files = names(Command::new("tar").arg("--list").arg("--file").arg(&archive));
+        let mut files = names(
+            Command::new("tar")
+                .arg("--list")
+                .arg("--file")
+                .arg(&archive),
+        );
         assert!(files.contains(&format!("{name}/docs/sql.md")));
         files.retain(|file| !file.contains("/docs/"));
         let expected = [

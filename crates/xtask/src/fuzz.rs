@@ -24,21 +24,40 @@ pub struct Args {
 pub fn run(args: &Args) -> Result<()> {
     crate::setup::build_tools()?;
     if !succeeds(nightly(&["fuzz", "--version"]))? {
-        quietly("installing cargo-fuzz", &mut nightly(&["install", "--locked", "cargo-fuzz"]))
-            .context("cargo-fuzz needs a nightly toolchain: `rustup toolchain install nightly`")?;
+        quietly(
+            "installing cargo-fuzz",
+            &mut nightly(&["install", "--locked", "cargo-fuzz"]),
+        )
+        .context("cargo-fuzz needs a nightly toolchain: `rustup toolchain install nightly`")?;
     }
     let targets = match &args.target {
         Some(target) => vec![target.clone()],
         None => {
             let list = nightly(&["fuzz", "list", "--fuzz-dir", DIR]).output()?;
-            ensure!(list.status.success(), "{}", String::from_utf8_lossy(&list.stderr));
-            String::from_utf8(list.stdout)?.lines().map(str::to_owned).collect()
+            ensure!(
+                list.status.success(),
+                "{}",
+                String::from_utf8_lossy(&list.stderr)
+            );
+            String::from_utf8(list.stdout)?
+                .lines()
+                .map(str::to_owned)
+                .collect()
         }
     };
     ensure!(!targets.is_empty(), "no fuzz targets in {DIR}");
     for target in targets {
         let time = format!("-max_total_time={}", args.minutes * 60);
-        let mut fuzz = nightly(&["fuzz", "run", "--fuzz-dir", DIR, &target, "--", &time, "-rss_limit_mb=4096"]);
+        let mut fuzz = nightly(&[
+            "fuzz",
+            "run",
+            "--fuzz-dir",
+            DIR,
+            &target,
+            "--",
+            &time,
+            "-rss_limit_mb=4096",
+        ]);
         show(fuzz.env("CARGO_TARGET_DIR", target_dir()?.join("fuzz")))?;
     }
     Ok(())
@@ -48,7 +67,10 @@ fn nightly(args: &[&str]) -> Command {
     let mut command = Command::new("cargo");
     command.arg("+nightly").args(args).current_dir(root());
     // Do not inherit the pinned toolchain from `cargo xtask`.
-    command.env_remove("RUSTUP_TOOLCHAIN").env_remove("CARGO").env_remove("RUSTC");
+    command
+        .env_remove("RUSTUP_TOOLCHAIN")
+        .env_remove("CARGO")
+        .env_remove("RUSTC");
     command
 }
 

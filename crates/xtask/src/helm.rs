@@ -19,14 +19,20 @@ pub fn install() -> Result<()> {
         return Ok(());
     }
     let path = crate::go::path()?;
-    say(&format!("building Helm {VERSION} into {}: the tests of the chart render it", dir.display()));
+    say(&format!(
+        "building Helm {VERSION} into {}: the tests of the chart render it",
+        dir.display()
+    ));
     if dir.exists() {
         std::fs::remove_dir_all(&dir)?;
     }
     std::fs::create_dir_all(&dir)?;
     let mut install = Command::new("go");
     install.args(["install", &format!("{MODULE}@{VERSION}")]);
-    install.env("GOBIN", &dir).env("GOFLAGS", crate::go::FLAGS).env("PATH", &path);
+    install
+        .env("GOBIN", &dir)
+        .env("GOFLAGS", crate::go::FLAGS)
+        .env("PATH", &path);
     quietly("building Helm, a few minutes the first time", &mut install)?;
     std::fs::write(stamp, VERSION)?;
     Ok(())

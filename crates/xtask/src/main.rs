@@ -21,7 +21,10 @@ use anyhow::Result;
 use clap::{Parser, Subcommand, ValueEnum};
 
 #[derive(Parser)]
-#[command(name = "cargo xtask", about = "Set up, demo, test, bench, simulate, fuzz, CI")]
+#[command(
+    name = "cargo xtask",
+    about = "Set up, demo, test, bench, simulate, fuzz, CI"
+)]
 struct Args {
     #[command(subcommand)]
     task: Task,
@@ -103,7 +106,13 @@ fn main() -> Result<()> {
 }
 
 fn ci(stages: &[Stage]) -> Result<()> {
-    let all = [Stage::Format, Stage::Python, Stage::Clippy, Stage::Docs, Stage::Test];
+    let all = [
+        Stage::Format,
+        Stage::Python,
+        Stage::Clippy,
+        Stage::Docs,
+        Stage::Test,
+    ];
     for stage in if stages.is_empty() { &all[..] } else { stages } {
         match stage {
             Stage::Format => cargo::format()?,

@@ -25,7 +25,9 @@ pub fn say(text: &str) {
 /// Runs a command whose output the person wants to see.
 pub fn show(command: &mut Command) -> Result<()> {
     say(&line(command));
-    let status = command.status().with_context(|| format!("starting {:?}", command.get_program()))?;
+    let status = command
+        .status()
+        .with_context(|| format!("starting {:?}", command.get_program()))?;
     if !status.success() {
         bail!("`{}` ended with {status}", line(command));
     }

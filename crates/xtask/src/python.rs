@@ -15,7 +15,17 @@ pub fn lint() -> Result<()> {
     progress::show(ruff.current_dir(root()).args(["check", "--no-cache"]))?;
     let files = String::from_utf8(ruff.arg("--show-files").output()?.stdout)?;
     let tests = root().join("tests").canonicalize()?;
-    let typed = files.lines().filter(|file| file.ends_with(".py") && !Path::new(file).starts_with(&tests));
-    let options = ["--strict", "--ignore-missing-imports", "--cache-dir=/dev/null"];
-    progress::show(Command::new(programs.join("mypy")).args(options).args(typed))
+    let typed = files
+        .lines()
+        .filter(|file| file.ends_with(".py") && !Path::new(file).starts_with(&tests));
+    let options = [
+        "--strict",
+        "--ignore-missing-imports",
+        "--cache-dir=/dev/null",
+    ];
+    progress::show(
+        Command::new(programs.join("mypy"))
+            .args(options)
+            .args(typed),
+    )
 }

@@ -1,5 +1,5 @@
-//! Installs the missing tools for the build, the tests and the demo. It prints each tool that it installs, with the
-//! reason.
+//! Installs the missing tools for the build, the tests and the demo. It prints each tool that it
+//! installs, with the reason.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -14,7 +14,9 @@ const BUILDER: &str = "go.opentelemetry.io/collector/cmd/builder";
 
 /// Returns the user's home.
 pub fn home() -> Result<PathBuf> {
-    Ok(PathBuf::from(std::env::var_os("HOME").context("HOME is not set")?))
+    Ok(PathBuf::from(
+        std::env::var_os("HOME").context("HOME is not set")?,
+    ))
 }
 
 /// Returns where the tools go: `BONGHWA_CACHE`, or `~/.cache/bonghwa/tools`.
@@ -53,10 +55,26 @@ const BUILD: [Package; 5] = [
         reason: "the manual and the chart's scripts use it",
         present: || runs("curl", &["--version"]),
     },
-    Package { name: "g++", reason: "compiles RocksDB", present: || runs("c++", &["--version"]) },
-    Package { name: "make", reason: "builds jemalloc", present: || runs("make", &["--version"]) },
-    Package { name: "clang", reason: "bindgen asks it for header paths", present: || runs("clang", &["--version"]) },
-    Package { name: "libclang-dev", reason: "bindgen reads RocksDB's C header with it", present: libclang },
+    Package {
+        name: "g++",
+        reason: "compiles RocksDB",
+        present: || runs("c++", &["--version"]),
+    },
+    Package {
+        name: "make",
+        reason: "builds jemalloc",
+        present: || runs("make", &["--version"]),
+    },
+    Package {
+        name: "clang",
+        reason: "bindgen asks it for header paths",
+        present: || runs("clang", &["--version"]),
+    },
+    Package {
+        name: "libclang-dev",
+        reason: "bindgen reads RocksDB's C header with it",
+        present: libclang,
+    },
 ];
 
 /// The tools for installing Python packages.
@@ -88,11 +106,16 @@ pub fn build_tools() -> Result<()> {
 
 /// Creates a virtual environment with the packages of `tests/python/requirements.txt`.
 pub fn python() -> Result<()> {
-    venv("venv", "tests/python/requirements.txt", "the OpenTelemetry SDK, DuckDB, pyarrow and Kubernetes' schemas")
-        .map(drop)
+    venv(
+        "venv",
+        "tests/python/requirements.txt",
+        "the OpenTelemetry SDK, DuckDB, pyarrow and Kubernetes' schemas",
+    )
+    .map(drop)
 }
 
-/// Creates a virtual environment in the cache, unless it is up to date. Returns its directory of programs.
+/// Creates a virtual environment in the cache, unless it is up to date. Returns its directory of
+/// programs.
 pub fn venv(name: &str, requirements: &str, what: &str) -> Result<PathBuf> {
     let wanted = std::fs::read_to_string(root().join(requirements))?;
     let venv = cache()?.join(name);
@@ -105,10 +128,16 @@ pub fn venv(name: &str, requirements: &str, what: &str) -> Result<PathBuf> {
         std::fs::remove_dir_all(&venv)?;
     }
     say(&format!("installing {what} into {}", venv.display()));
-    quietly("creating the virtual environment", Command::new("python3").args(["-m", "venv"]).arg(&venv))?;
+    quietly(
+        "creating the virtual environment",
+        Command::new("python3").args(["-m", "venv"]).arg(&venv),
+    )?;
     let mut pip = Command::new(venv.join("bin/pip"));
     pip.args(["install", "--disable-pip-version-check", "--requirement"]);
-    quietly("installing Python packages", pip.arg(root().join(requirements)))?;
+    quietly(
+        "installing Python packages",
+        pip.arg(root().join(requirements)),
+    )?;
     std::fs::write(stamp, wanted)?;
     Ok(venv.join("bin"))
 }
@@ -123,22 +152,46 @@ pub fn collector() -> Result<()> {
         return Ok(());
     }
     let path = crate::go::path()?;
-    let version =
-        wanted.lines().find_map(|l| l.trim().strip_prefix("version: ")).context("builder.yaml: no version")?;
-    say(&format!("building the OpenTelemetry Collector {version} into {}", out.display()));
+    let version = wanted
+        .lines()
+        .find_map(|l| l.trim().strip_prefix("version: "))
+        .context("builder.yaml: no version")?;
+    say(&format!(
+        "building the OpenTelemetry Collector {version} into {}",
+        out.display()
+    ));
     if out.exists() {
         std::fs::remove_dir_all(&out)?;
     }
     std::fs::create_dir_all(&out)?;
     let mut install = Command::new("go");
-    install.args(["install", &format!("{BUILDER}@v{version}")]).env("GOBIN", cache.join("bin")).env("PATH", &path);
-    quietly("building the Collector's builder", install.env("GOFLAGS", crate::go::FLAGS))?;
+    install
+        .args(["install", &format!("{BUILDER}@v{version}")])
+        .env("GOBIN", cache.join("bin"))
+        .env("PATH", &path);
+    quietly(
+        "building the Collector's builder",
+        install.env("GOFLAGS", crate::go::FLAGS),
+    )?;
     // No fixed output path in the manifest would suit every machine.
     let manifest = cache.join("builder.yaml");
-    std::fs::write(&manifest, wanted.replace("dist:\n", &format!("dist:\n  output_path: {}\n", out.display())))?;
+    std::fs::write(
+        &manifest,
+        wanted.replace(
+            "dist:\n",
+            &format!("dist:\n  output_path: {}\n", out.display()),
+        ),
+    )?;
     let mut build = Command::new(cache.join("bin/builder"));
-    build.arg("--config").arg(&manifest).env("GOFLAGS", crate::go::FLAGS).env("PATH", &path);
-    quietly("building the Collector, a few minutes the first time", &mut build)?;
+    build
+        .arg("--config")
+        .arg(&manifest)
+        .env("GOFLAGS", crate::go::FLAGS)
+        .env("PATH", &path);
+    quietly(
+        "building the Collector, a few minutes the first time",
+        &mut build,
+    )?;
     std::fs::write(stamp, wanted)?;
     Ok(())
 }
@@ -167,13 +220,21 @@ pub fn debian(packages: &[Package]) -> Result<()> {
     };
     quietly("apt-get update", &mut apt(&["update"]))?;
     let what = format!("apt-get install {}", names.join(" "));
-    quietly(&what, apt(&["install", "--yes", "--no-install-recommends"]).args(&names))
+    quietly(
+        &what,
+        apt(&["install", "--yes", "--no-install-recommends"]).args(&names),
+    )
 }
 
 /// Returns whether a program is installed and runs successfully.
 pub fn runs(program: &str, args: &[&str]) -> bool {
     let quiet = (Stdio::null(), Stdio::null(), Stdio::null());
-    let status = Command::new(program).args(args).stdin(quiet.0).stdout(quiet.1).stderr(quiet.2).status();
+    let status = Command::new(program)
+        .args(args)
+        .stdin(quiet.0)
+        .stdout(quiet.1)
+        .stderr(quiet.2)
+        .status();
     status.is_ok_and(|s| s.success())
 }
 
@@ -181,14 +242,30 @@ pub fn runs(program: &str, args: &[&str]) -> bool {
 fn libclang() -> bool {
     let has = |dir: &Path| {
         let files = std::fs::read_dir(dir).into_iter().flatten().flatten();
-        files
-            .into_iter()
-            .any(|f| f.file_name().to_str().is_some_and(|n| n.starts_with("libclang") && n.contains(".so")))
+        files.into_iter().any(|f| {
+            f.file_name()
+                .to_str()
+                .is_some_and(|n| n.starts_with("libclang") && n.contains(".so"))
+        })
     };
-    let llvm = std::fs::read_dir("/usr/lib").into_iter().flatten().flatten().map(|d| d.path().join("lib"));
-    let fixed = ["/usr/lib", "/usr/lib64", "/usr/local/lib", "/usr/lib/x86_64-linux-gnu", "/usr/lib/aarch64-linux-gnu"];
+    let llvm = std::fs::read_dir("/usr/lib")
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|d| d.path().join("lib"));
+    let fixed = [
+        "/usr/lib",
+        "/usr/lib64",
+        "/usr/local/lib",
+        "/usr/lib/x86_64-linux-gnu",
+        "/usr/lib/aarch64-linux-gnu",
+    ];
     let chosen = std::env::var_os("LIBCLANG_PATH").map(PathBuf::from);
-    chosen.into_iter().chain(fixed.map(PathBuf::from)).chain(llvm).any(|dir| has(&dir))
+    chosen
+        .into_iter()
+        .chain(fixed.map(PathBuf::from))
+        .chain(llvm)
+        .any(|dir| has(&dir))
 }
 
 /// Returns whether a file has this content.

@@ -14,23 +14,36 @@ struct Request {
     trace_state: &'static str,
 }
 
-/// Sends one request from two days ago, 300 from the last hour, and 300 from the last minute. `make` gets the index of
-/// each request, and whether the request is from the last minute.
-async fn traffic(world: &World, server: &Server, service: &str, make: impl Fn(usize, bool) -> Request) -> Result<()> {
+/// Sends one request from two days ago, 300 from the last hour, and 300 from the last minute.
+/// `make` gets the index of each request, and whether the request is from the last minute.
+async fn traffic(
+    world: &World,
+    server: &Server,
+    service: &str,
+    make: impl Fn(usize, bool) -> Request,
+) -> Result<()> {
     let ages = [172_800.0]
         .into_iter()
         .chain((0..300).map(|n| 3000.0 - f64::from(n) * 8.0))
         .chain((0..300).map(|n| 60.0 - f64::from(n) / 6.0));
     let (mut spans, mut logs) = (Vec::new(), Vec::new());
     for (n, age) in ages.enumerate() {
-        let (request, start, trace) = (make(n, n > 300), ago(age), format!("{:032x}", rand::random::<u128>()));
+        let (request, start, trace) = (
+            make(n, n > 300),
+            ago(age),
+            format!("{:032x}", rand::random::<u128>()),
+        );
         let pair = |key, value: &str| json!({ "key": key, "value": { "stringValue": value } });
-        let resource =
-            json!({ "attributes": [pair("service.name", service), pair("service.version", request.version)] });
-        let flag =
-            [pair("feature_flag.key", "new-fee"), pair("feature_flag.result.variant", &request.new_fee.to_string())];
+        let resource = json!({ "attributes": [pair("service.name", service), pair("service.version", request.version)] });
+        let flag = [
+            pair("feature_flag.key", "new-fee"),
+            pair("feature_flag.result.variant", &request.new_fee.to_string()),
+        ];
         let span = |kind: u8, name: &str| {
-            let attributes = [pair("trade_type", request.trade_type), pair("user", &n.to_string())];
+            let attributes = [
+                pair("trade_type", request.trade_type),
+                pair("user", &n.to_string()),
+            ];
             let end = start + 10_000_000 + (request.bank_seconds * 1e9) as u64;
             json!({ "traceId": trace, "spanId": format!("{kind:016x}"), "name": name, "kind": kind, "startTimeUnixNano": start, "endTimeUnixNano": end, "attributes": attributes,
                 "traceState": request.trace_state, "events": [{ "name": "feature_flag.evaluation", "attributes": flag }] })
@@ -38,7 +51,9 @@ async fn traffic(world: &World, server: &Server, service: &str, make: impl Fn(us
         spans.push(
             json!({ "resource": resource, "scopeSpans": [{ "spans": [span(2, "POST /trade"), span(3, "GET bank")] }] }),
         );
-        let (severity, body) = request.error.map_or((9, "traded".into()), |error| (17, error));
+        let (severity, body) = request
+            .error
+            .map_or((9, "traded".into()), |error| (17, error));
         let record = json!({ "timeUnixNano": start, "traceId": trace, "severityNumber": severity, "attributes": flag, "body": { "stringValue": body } });
         logs.push(json!({ "resource": resource, "scopeLogs": [{ "logRecords": [record] }] }));
     }
@@ -47,8 +62,13 @@ async fn traffic(world: &World, server: &Server, service: &str, make: impl Fn(us
     if service == "value" {
         answers(&server.url("/api/v1/alerts"), &["New log line"]).await?;
     }
-    post(&server.url("/v1/traces"), &json!({ "resourceSpans": spans })).await?;
-    // Pending notifications are combined into one message. Wait here, so that each service gets its own message.
+    post(
+        &server.url("/v1/traces"),
+        &json!({ "resourceSpans": spans }),
+    )
+    .await?;
+    // Pending notifications are combined into one message. Wait here, so that each service gets its
+    // own message.
     world.chat.shows(&[service]).await.map(drop)
 }
 
@@ -56,32 +76,53 @@ async fn traffic(world: &World, server: &Server, service: &str, make: impl Fn(us
 async fn a_value_a_release_and_a_slow_dependency_are_named() -> Result<()> {
     let world = World::new().await?;
     let expr = "SELECT DISTINCT service_name FROM spans WHERE duration_ns > 1e9";
-    let rule = json!({ "alert": "Slow", "expr": expr, "annotations": { "investigate": "latency" } });
+    let rule =
+        json!({ "alert": "Slow", "expr": expr, "annotations": { "investigate": "latency" } });
     world.file(
         "rules/slow.yml",
         &json!({ "groups": [{ "name": "a", "language": "sql", "interval": "1s", "rules": [rule] }] }).to_string(),
     )?;
-    let mut server = world.server(&format!("ruler: {{ {PERSON}, rules: '@DIR@/rules' }}")).await?;
+    let mut server = world
+        .server(&format!("ruler: {{ {PERSON}, rules: '@DIR@/rules' }}"))
+        .await?;
     let usual = |n: usize| Request {
         version: "1.8.1",
         trade_type: if n % 5 == 1 { "monthly" } else { "daily" },
         ..Request::default()
     };
-    let old_error = |fails: bool, n: usize| (fails || n == 0).then(|| format!("timeout after {n} ms"));
+    let old_error =
+        |fails: bool, n: usize| (fails || n == 0).then(|| format!("timeout after {n} ms"));
 
     traffic(&world, &server, "value", |n, late| Request {
         error: (late && n % 5 == 1).then(|| format!("No rate for t{n}")),
         ..usual(n)
     })
     .await?;
-    traffic(&world, &server, "noise", |n, _| Request { error: old_error(n % 7 == 0, n), ..usual(n) }).await?;
-    let released =
-        |new: bool, n| Request { version: if new { "1.8.2" } else { "1.8.1" }, error: old_error(new, n), ..usual(n) };
-    traffic(&world, &server, "canary", |n, late| released(late && n % 2 == 0, n)).await?;
+    traffic(&world, &server, "noise", |n, _| Request {
+        error: old_error(n % 7 == 0, n),
+        ..usual(n)
+    })
+    .await?;
+    let released = |new: bool, n| Request {
+        version: if new { "1.8.2" } else { "1.8.1" },
+        error: old_error(new, n),
+        ..usual(n)
+    };
+    traffic(&world, &server, "canary", |n, late| {
+        released(late && n % 2 == 0, n)
+    })
+    .await?;
     traffic(&world, &server, "release", |n, late| released(late, n)).await?;
-    let flagged = |new_fee, n| Request { new_fee, error: old_error(new_fee, n), ..usual(n) };
+    let flagged = |new_fee, n| Request {
+        new_fee,
+        error: old_error(new_fee, n),
+        ..usual(n)
+    };
     traffic(&world, &server, "switch", |n, late| flagged(late, n)).await?;
-    traffic(&world, &server, "trial", |n, late| flagged(late && n % 2 == 0, n)).await?;
+    traffic(&world, &server, "trial", |n, late| {
+        flagged(late && n % 2 == 0, n)
+    })
+    .await?;
     // Sampling keeps all failures, but only one in 256 of the successful monthly trades.
     let sampled = |n: usize, late| Request {
         trace_state: if n % 10 == 6 { "a=b,ot=th:ff" } else { "" },
@@ -105,14 +146,49 @@ async fn a_value_a_release_and_a_slow_dependency_are_named() -> Result<()> {
         ])
         .await?;
     ensure!(edit.target == "editMessageText", "{edit:?}");
-    world.chat.shows(&["canary", "service.version = 1.8.2, since", "100 % of failures"]).await?;
-    world.chat.shows(&["release", "service.version = 1.8.2, since"]).await?;
-    world.chat.shows(&["slow", "Calls to GET bank take 410ms, before 10ms", "monthly: 100 % of slow requests"]).await?;
-    world.chat.shows(&["switch", "flag.new-fee = true, since"]).await?;
-    world.chat.shows(&["trial", "flag.new-fee = true, since", "100 % of failures"]).await?;
-    world.chat.shows(&["sampled", "Lines like this since"]).await?;
-    ensure!(!world.chat.calls().iter().any(|call| call.text.contains("monthly: 100 % of failures, 11 %")));
-    let noise = world.chat.shows(&["noise", "Lines like this since"]).await?;
+    world
+        .chat
+        .shows(&[
+            "canary",
+            "service.version = 1.8.2, since",
+            "100 % of failures",
+        ])
+        .await?;
+    world
+        .chat
+        .shows(&["release", "service.version = 1.8.2, since"])
+        .await?;
+    world
+        .chat
+        .shows(&[
+            "slow",
+            "Calls to GET bank take 410ms, before 10ms",
+            "monthly: 100 % of slow requests",
+        ])
+        .await?;
+    world
+        .chat
+        .shows(&["switch", "flag.new-fee = true, since"])
+        .await?;
+    world
+        .chat
+        .shows(&["trial", "flag.new-fee = true, since", "100 % of failures"])
+        .await?;
+    world
+        .chat
+        .shows(&["sampled", "Lines like this since"])
+        .await?;
+    ensure!(
+        !world
+            .chat
+            .calls()
+            .iter()
+            .any(|call| call.text.contains("monthly: 100 % of failures, 11 %"))
+    );
+    let noise = world
+        .chat
+        .shows(&["noise", "Lines like this since"])
+        .await?;
     ensure!(!noise.text.contains('🔎'), "{}", noise.text);
     server.stop().await
 }

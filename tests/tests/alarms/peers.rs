@@ -1,4 +1,5 @@
-//! Gives the same input to Bonghwa and to Debian's Alertmanager, amtool and promtool, and compares the results.
+//! Gives the same input to Bonghwa and to Debian's Alertmanager, amtool and promtool, and compares
+//! the results.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +8,10 @@ use bonghwa_testkit::Program;
 use super::*;
 
 async fn tool(path: &str, args: &[&str]) -> Result<String> {
-    let output = tokio::process::Command::new(tools::installed(path)?).args(args).output().await?;
+    let output = tokio::process::Command::new(tools::installed(path)?)
+        .args(args)
+        .output()
+        .await?;
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     ensure!(output.status.success(), "{args:?}: {text}");
     Ok(text)
@@ -32,33 +36,47 @@ async fn unit_tests_get_the_verdict_of_promtool() -> Result<()> {
             tool("prometheus/usr/bin/promtool", &["test", "rules", &file]).await,
             bonghwa(&["rules", "test", &file]).await,
         ];
-        ensure!(verdicts.iter().all(|verdict| verdict.is_ok() == right.is_empty()), "with {wrong:?}: {verdicts:?}");
+        ensure!(
+            verdicts
+                .iter()
+                .all(|verdict| verdict.is_ok() == right.is_empty()),
+            "with {wrong:?}: {verdicts:?}"
+        );
     }
     Ok(())
 }
 
-/// Debian's promtool is too old for native histograms and `start_timestamp`, so this test does not compare with it.
+/// Debian's promtool is too old for native histograms and `start_timestamp`, so this test does not
+/// compare with it.
 #[tokio::test(flavor = "multi_thread")]
 async fn unit_tests_have_native_histograms_and_a_start() -> Result<()> {
     let world = World::new().await?;
     for (sum, passes) in [(6, true), (7, false)] {
         let input = json!({ "series": "h", "values": "{{count:1 sum:2 buckets:[1]}}+{{count:1 sum:2 buckets:[1]}}x3" });
-        let sample = json!({ "labels": "h", "histogram": format!("{{{{count:3 sum:{sum} buckets:[3]}}}}") });
+        let sample =
+            json!({ "labels": "h", "histogram": format!("{{{{count:3 sum:{sum} buckets:[3]}}}}") });
         let case = json!({ "expr": "h @ 1767225720", "exp_samples": [sample] });
-        let test =
-            json!({ "start_timestamp": "2026-01-01T00:00:00Z", "input_series": [input], "promql_expr_test": [case] });
-        let verdict =
-            bonghwa(&["rules", "test", &world.file("test.yml", &json!({ "tests": [test] }).to_string())?]).await;
+        let test = json!({ "start_timestamp": "2026-01-01T00:00:00Z", "input_series": [input], "promql_expr_test": [case] });
+        let verdict = bonghwa(&[
+            "rules",
+            "test",
+            &world.file("test.yml", &json!({ "tests": [test] }).to_string())?,
+        ])
+        .await;
         ensure!(verdict.is_ok() == passes, "{verdict:?}");
     }
     Ok(())
 }
 
 async fn alertmanager(world: &World) -> Result<(Program, String)> {
-    let (config, address) =
-        (world.file("alertmanager.yml", &fixture("alarms/alertmanager.yml")?)?, Program::address()?);
-    // Debian's build reads its templates from /usr/share. Mount the unpacked templates there, in a private namespace.
-    let script = r#"mount --bind "$0/share" /usr/share && exec "$0/bin/prometheus-alertmanager" "$@""#;
+    let (config, address) = (
+        world.file("alertmanager.yml", &fixture("alarms/alertmanager.yml")?)?,
+        Program::address()?,
+    );
+    // Debian's build reads its templates from /usr/share. Mount the unpacked templates there, in a
+    // private namespace.
+    let script =
+        r#"mount --bind "$0/share" /usr/share && exec "$0/bin/prometheus-alertmanager" "$@""#;
     let unshare = ["--map-root-user", "--mount", "sh", "-c", script].map(String::from);
     let args = [
         tools::installed("alertmanager/usr")?.display().to_string(),
@@ -71,19 +89,33 @@ async fn alertmanager(world: &World) -> Result<(Program, String)> {
     Ok((program, format!("http://{address}")))
 }
 
-/// Posts alerts in three rounds. Returns the notifications that each URL path received, and the output of amtool.
-async fn play(url: &str, provider: &Provider) -> Result<(BTreeMap<String, Vec<String>>, Vec<String>)> {
+/// Posts alerts in three rounds. Returns the notifications that each URL path received, and the
+/// output of amtool.
+async fn play(
+    url: &str,
+    provider: &Provider,
+) -> Result<(BTreeMap<String, Vec<String>>, Vec<String>)> {
     let flags = format!("--alertmanager.url={url} --no-version-check");
     let amtool = async |args: &str| {
-        tool("alertmanager/usr/bin/amtool", &Vec::from_iter(flags.split(' ').chain(args.split(' ')))).await
+        tool(
+            "alertmanager/usr/bin/amtool",
+            &Vec::from_iter(flags.split(' ').chain(args.split(' '))),
+        )
+        .await
     };
     let wave = async |alerts: &[&str], ends: bool, total: usize| {
         let alert = |values: &&str| {
-            let labels: BTreeMap<_, _> =
-                ["alertname", "team", "severity", "zone"].into_iter().zip(values.split(' ')).collect();
+            let labels: BTreeMap<_, _> = ["alertname", "team", "severity", "zone"]
+                .into_iter()
+                .zip(values.split(' '))
+                .collect();
             json!({ "labels": labels, "annotations": { "summary": values }, "endsAt": if ends { "2020-01-01T00:00:00Z" } else { "2200-01-01T00:00:00Z" } })
         };
-        post(&format!("{url}/api/v2/alerts"), &alerts.iter().map(alert).collect()).await?;
+        post(
+            &format!("{url}/api/v2/alerts"),
+            &alerts.iter().map(alert).collect(),
+        )
+        .await?;
         let came = || {
             std::future::ready(if provider.calls().len() >= total {
                 Ok(())
@@ -91,7 +123,12 @@ async fn play(url: &str, provider: &Provider) -> Result<(BTreeMap<String, Vec<St
                 Err(format!("{:?}", provider.calls()))
             })
         };
-        wait::until(&format!("{url} sends {total} notifications"), Duration::from_secs(30), came).await
+        wait::until(
+            &format!("{url} sends {total} notifications"),
+            Duration::from_secs(30),
+            came,
+        )
+        .await
     };
     let silence = amtool("silence add --author=a --comment=b alertname=~Qui.*").await?;
     let first = [
@@ -114,9 +151,13 @@ async fn play(url: &str, provider: &Provider) -> Result<(BTreeMap<String, Vec<St
         "alert query --receiver=db",
         "alert query team=ops",
     ] {
-        let alerts: Vec<Value> = serde_json::from_str(&amtool(&format!("--output=json {query}")).await?)?;
+        let alerts: Vec<Value> =
+            serde_json::from_str(&amtool(&format!("--output=json {query}")).await?)?;
         shown.extend(alerts.iter().map(|alert| {
-            format!("{query}: {} {} {}", alert["labels"], alert["receivers"], alert["status"]["inhibitedBy"])
+            format!(
+                "{query}: {} {} {}",
+                alert["labels"], alert["receivers"], alert["status"]["inhibitedBy"]
+            )
         }));
     }
     shown.sort();
@@ -133,20 +174,26 @@ async fn play(url: &str, provider: &Provider) -> Result<(BTreeMap<String, Vec<St
     Ok((sent, shown))
 }
 
-/// Prepares a value for comparison. Removes times, addresses, empty strings and `false` fields, and sorts lists.
+/// Prepares a value for comparison. Removes times, addresses, empty strings and `false` fields, and
+/// sorts lists.
 fn comparable(value: Value) -> Value {
     match value {
         Value::Object(pairs) => {
             let kept = pairs.into_iter().filter(|(key, value)| {
-                !["startsAt", "endsAt", "externalURL"].contains(&&**key) && value != "" && *value != false
+                !["startsAt", "endsAt", "externalURL"].contains(&&**key)
+                    && value != ""
+                    && *value != false
             });
             kept.map(|(key, value)| (key, comparable(value))).collect()
         }
-        Value::Array(items) => {
-            BTreeMap::from_iter(items.into_iter().map(comparable).map(|item| (item.to_string(), item)))
-                .into_values()
-                .collect()
-        }
+        Value::Array(items) => BTreeMap::from_iter(
+            items
+                .into_iter()
+                .map(comparable)
+                .map(|item| (item.to_string(), item)),
+        )
+        .into_values()
+        .collect(),
         other => other,
     }
 }
@@ -156,9 +203,12 @@ async fn one_configuration_gives_the_notifications_of_alertmanager() -> Result<(
     let (theirs, ours) = (World::new().await?, World::new().await?);
     let (_running, their_url) = alertmanager(&theirs).await?;
     ours.file("alertmanager.yml", &fixture("alarms/alertmanager.yml")?)?;
-    let mut server = ours.server("ruler: { alertmanager_config: '@DIR@/alertmanager.yml' }").await?;
+    let mut server = ours
+        .server("ruler: { alertmanager_config: '@DIR@/alertmanager.yml' }")
+        .await?;
     let our_url = server.url("/alertmanager");
-    let (expected, got) = tokio::try_join!(play(&their_url, &theirs.chat), play(&our_url, &ours.chat))?;
+    let (expected, got) =
+        tokio::try_join!(play(&their_url, &theirs.chat), play(&our_url, &ours.chat))?;
     for (key, sent) in &expected.0 {
         ensure!(
             got.0.get(key) == Some(sent),
@@ -174,13 +224,18 @@ async fn one_configuration_gives_the_notifications_of_alertmanager() -> Result<(
 async fn an_external_alertmanager_gets_the_alerts() -> Result<()> {
     let world = World::new().await?;
     let (_running, url) = alertmanager(&world).await?;
-    let mut server =
-        world.server(&format!("ruler: {{ alertmanager_urls: ['{url}'], pack: {{ error_window: 10s }} }}")).await?;
+    let mut server = world
+        .server(&format!(
+            "ruler: {{ alertmanager_urls: ['{url}'], pack: {{ error_window: 10s }} }}"
+        ))
+        .await?;
     error(&server.url(""), "default", "cart", "failed").await?;
     for status in ["firing", "resolved"] {
         world
             .chat
-            .gets(status, |call| call.body["status"] == status && call.body["commonLabels"]["service"] == "cart")
+            .gets(status, |call| {
+                call.body["status"] == status && call.body["commonLabels"]["service"] == "cart"
+            })
             .await?;
     }
     server.stop().await

@@ -30,7 +30,10 @@ impl ApiServer {
     pub fn start(answer: impl Fn(&str) -> (u16, String) + Send + 'static) -> Result<Self> {
         let listener = TcpListener::bind(("127.0.0.1", 0))?;
         let address = listener.local_addr()?;
-        let (seen, stopped) = (Arc::<Mutex<Vec<Request>>>::default(), Arc::<AtomicBool>::default());
+        let (seen, stopped) = (
+            Arc::<Mutex<Vec<Request>>>::default(),
+            Arc::<AtomicBool>::default(),
+        );
         let (requests, stop) = (seen.clone(), stopped.clone());
         let thread = std::thread::spawn(move || {
             for stream in listener.incoming() {
@@ -38,13 +41,24 @@ impl ApiServer {
                     return;
                 }
                 // A client that hung up gets no answer.
-                let Ok(request) = stream.map_err(Into::into).and_then(|stream| serve(stream, &answer)) else {
+                let Ok(request) = stream
+                    .map_err(Into::into)
+                    .and_then(|stream| serve(stream, &answer))
+                else {
                     continue;
                 };
-                requests.lock().unwrap_or_else(PoisonError::into_inner).push(request);
+                requests
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .push(request);
             }
         });
-        Ok(ApiServer { address, seen, stopped, thread: Some(thread) })
+        Ok(ApiServer {
+            address,
+            seen,
+            stopped,
+            thread: Some(thread),
+        })
     }
 
     /// Returns the server's URL.
@@ -54,7 +68,10 @@ impl ApiServer {
 
     /// Returns the requests that the server has received.
     pub fn seen(&self) -> Vec<Request> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.seen
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 }
 
@@ -68,14 +85,20 @@ impl Drop for ApiServer {
 }
 
 fn serve(mut stream: TcpStream, answer: &impl Fn(&str) -> (u16, String)) -> Result<Request> {
-    let mut request = Request { path: String::new(), authorization: String::new() };
+    let mut request = Request {
+        path: String::new(),
+        authorization: String::new(),
+    };
     for line in BufReader::new(stream.try_clone()?).lines() {
         let line = line?;
         if line.is_empty() {
             break;
         }
         if request.path.is_empty() {
-            let target = line.split(' ').nth(1).context("a request without a target")?;
+            let target = line
+                .split(' ')
+                .nth(1)
+                .context("a request without a target")?;
             request.path = target.split('?').next().unwrap_or_default().to_owned();
         } else if let Some((name, value)) = line.split_once(": ")
             && name.eq_ignore_ascii_case("authorization")
@@ -85,7 +108,9 @@ fn serve(mut stream: TcpStream, answer: &impl Fn(&str) -> (u16, String)) -> Resu
     }
     let (status, body) = answer(&request.path);
     let length = body.len();
-    let head = format!("HTTP/1.1 {status} Answer\r\ncontent-type: application/json\r\ncontent-length: {length}\r\n");
+    let head = format!(
+        "HTTP/1.1 {status} Answer\r\ncontent-type: application/json\r\ncontent-length: {length}\r\n"
+    );
     stream.write_all((head + "connection: close\r\n\r\n" + &body).as_bytes())?;
     Ok(request)
 }

@@ -1,5 +1,5 @@
-//! Tests the Helm chart and `deploy/`. Their output must work with Kubernetes, with the binary, and with the procedures
-//! in their READMEs.
+//! Tests the Helm chart and `deploy/`. Their output must work with Kubernetes, with the binary, and
+//! with the procedures in their READMEs.
 
 mod api;
 mod configuration;

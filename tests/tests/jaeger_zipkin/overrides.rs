@@ -6,7 +6,10 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 async fn overrides(server: &Server, tenant: &str) -> Result<Value> {
-    let request = server.http().get(server.url("/api/overrides?scope=merged")).header("x-scope-orgid", tenant);
+    let request = server
+        .http()
+        .get(server.url("/api/overrides?scope=merged"))
+        .header("x-scope-orgid", tenant);
     Ok(request.send().await?.error_for_status()?.json().await?)
 }
 
@@ -20,7 +23,8 @@ async fn overrides_follow_the_configuration_and_limits_set_at_run_time() -> Resu
         ("BONGHWA_METRICS__SPAN_METRICS__INTERVAL", "1m"),
     ];
     let mut server = Server::start_with(Store::Local, &environment).await?;
-    let doubling = |first: f64, count| Vec::from_iter((0..count).map(|n| first * f64::from(1 << n)));
+    let doubling =
+        |first: f64, count| Vec::from_iter((0..count).map(|n| first * f64::from(1 << n)));
     let expected = json!({
         "ingestion": { "max_attribute_bytes": 65536, "tenant_shard_size": 0 },
         "compaction": { "block_retention": "172800s" },
@@ -34,13 +38,28 @@ async fn overrides_follow_the_configuration_and_limits_set_at_run_time() -> Resu
         },
     });
     assert_eq!(overrides(&server, "default").await?, expected);
-    server.http().put(server.url("/admin/limits/a")).json(&json!({ "traces_rate": 5 })).send().await?;
+    server
+        .http()
+        .put(server.url("/admin/limits/a"))
+        .json(&json!({ "traces_rate": 5 }))
+        .send()
+        .await?;
     for (tenant, rate) in [("a", 5), ("b", 30_000_000)] {
         let ingestion = &overrides(&server, tenant).await?["ingestion"];
-        assert_eq!([&ingestion["rate_limit_bytes"], &ingestion["burst_size_bytes"]], [rate, rate]);
+        assert_eq!(
+            [
+                &ingestion["rate_limit_bytes"],
+                &ingestion["burst_size_bytes"]
+            ],
+            [rate, rate]
+        );
     }
     for method in [Method::POST, Method::PATCH, Method::DELETE] {
-        let answer = server.http().request(method, server.url("/tempo/api/overrides")).send().await?;
+        let answer = server
+            .http()
+            .request(method, server.url("/tempo/api/overrides"))
+            .send()
+            .await?;
         assert_eq!(answer.status(), 405);
         assert!(answer.text().await?.contains("limits.overrides"));
     }

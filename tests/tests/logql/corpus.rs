@@ -22,14 +22,23 @@ struct Case {
 fn cases() -> Result<Vec<Case>> {
     let (mut cases, mut tenants) = (Vec::<Case>::new(), 0);
     for file in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/logql"))? {
-        let Some(file) = Some(file?).filter(|file| file.file_name() != "README.md") else { continue };
+        let Some(file) = Some(file?).filter(|file| file.file_name() != "README.md") else {
+            continue;
+        };
         for (number, line) in (1..).zip(std::fs::read_to_string(file.path())?.lines()) {
             if let Some(row) = line.strip_prefix("  ") {
-                cases.last_mut().context("a row has no command")?.rows.push(row.into());
+                cases
+                    .last_mut()
+                    .context("a row has no command")?
+                    .rows
+                    .push(row.into());
             } else if line == "load" {
                 tenants += 1;
             } else if !line.is_empty() && !line.starts_with('#') {
-                let ((command, argument), place) = (word(line), format!("{}:{number}", file.file_name().display()));
+                let ((command, argument), place) = (
+                    word(line),
+                    format!("{}:{number}", file.file_name().display()),
+                );
                 cases.push(Case {
                     place,
                     tenant: format!("t{tenants}"),
@@ -48,7 +57,9 @@ fn word(text: &str) -> (&str, &str) {
 }
 
 fn unquoted(text: &str) -> Result<String> {
-    Ok(text.strip_prefix('`').map_or(Ok(text.into()), serde_json::from_str)?)
+    Ok(text
+        .strip_prefix('`')
+        .map_or(Ok(text.into()), serde_json::from_str)?)
 }
 
 fn nanos(seconds: &str) -> Result<i64> {
@@ -70,7 +81,8 @@ fn labels(text: &str) -> Result<(Labels, &str)> {
 fn same_labels(got: &Value, expected: &Labels) -> bool {
     let counts = |(name, value): &(&String, &Value)| {
         expected.contains_key(*name)
-            || *value != "" && !["service_name", "detected_level", "__error_details__"].contains(&name.as_str())
+            || *value != ""
+                && !["service_name", "detected_level", "__error_details__"].contains(&name.as_str())
     };
     let got = got.as_object().into_iter().flatten().filter(counts);
     Labels::from_iter(got.map(|(name, value)| (name.clone(), text(value).into()))) == *expected
@@ -85,27 +97,46 @@ impl Case {
     async fn push(&self, server: &Server, base: i64) -> Result<()> {
         let entry = |row: &String| {
             let (time, rest) = word(row);
-            let (metadata, line) = if rest.starts_with("+{") { labels(&rest[1..])? } else { (Labels::new(), rest) };
-            Ok(json!([(base + nanos(time)?).to_string(), unquoted(line)?, metadata]))
+            let (metadata, line) = if rest.starts_with("+{") {
+                labels(&rest[1..])?
+            } else {
+                (Labels::new(), rest)
+            };
+            Ok(json!([
+                (base + nanos(time)?).to_string(),
+                unquoted(line)?,
+                metadata
+            ]))
         };
         let values: Vec<Value> = self.rows.iter().map(entry).collect::<Result<_>>()?;
-        let push = json!({ "streams": [{ "stream": labels(&self.argument)?.0, "values": values }] });
+        let push =
+            json!({ "streams": [{ "stream": labels(&self.argument)?.0, "values": values }] });
         send(server, &self.tenant, "/loki/api/v1/push", &push).await
     }
 
     async fn check(&self, server: &Server, base: i64) -> Result<()> {
-        let (path, [start, end, step], query) =
-            match (&*self.command, &Vec::from_iter(self.argument.splitn(4, ' '))[..]) {
-                ("range", &[start, end, step, query]) => ("query_range", [start, end, step], query),
-                ("instant" | "ordered", &[time, ..]) => ("query", [time, time, "1"], word(&self.argument).1),
-                _ => ("query_range", ["0", "3600", "10"], &*self.argument),
-            };
+        let (path, [start, end, step], query) = match (
+            &*self.command,
+            &Vec::from_iter(self.argument.splitn(4, ' '))[..],
+        ) {
+            ("range", &[start, end, step, query]) => ("query_range", [start, end, step], query),
+            ("instant" | "ordered", &[time, ..]) => {
+                ("query", [time, time, "1"], word(&self.argument).1)
+            }
+            _ => ("query_range", ["0", "3600", "10"], &*self.argument),
+        };
         let (start, end) = (base + nanos(start)?, base + nanos(end)?);
         let mut form = vec![("query", unquoted(query)?), ("step", step.into())];
-        form.extend([("start", start), ("end", end), ("time", end)].map(|(name, time)| (name, time.to_string())));
+        form.extend(
+            [("start", start), ("end", end), ("time", end)]
+                .map(|(name, time)| (name, time.to_string())),
+        );
         let (status, body) = ask(server, &self.tenant, path, &form).await?;
         if self.command == "fail" {
-            ensure!(status == 400 && body.contains(&self.rows.concat()), "{status} {body:.200}");
+            ensure!(
+                status == 400 && body.contains(&self.rows.concat()),
+                "{status} {body:.200}"
+            );
             return Ok(());
         }
         ensure!(status == 200, "{status} {body}");
@@ -122,12 +153,21 @@ impl Case {
 
     fn has_lines(&self, streams: &Value, base: i64) -> Result<bool> {
         let mut lines = Vec::new();
-        for (stream, entry) in items(streams).flat_map(|s| items(&s["values"]).map(move |entry| (s, entry))) {
-            lines.push((text(&entry[0]).parse::<i64>()? - base, text(&entry[1]), &stream["stream"]));
+        for (stream, entry) in
+            items(streams).flat_map(|s| items(&s["values"]).map(move |entry| (s, entry)))
+        {
+            lines.push((
+                text(&entry[0]).parse::<i64>()? - base,
+                text(&entry[1]),
+                &stream["stream"],
+            ));
         }
         lines.sort_by_key(|line| line.0);
-        let expected =
-            Vec::from_iter(self.rows.iter().flat_map(|row| row.split(|c| c == ' ' && self.command == "times")));
+        let expected = Vec::from_iter(
+            self.rows
+                .iter()
+                .flat_map(|row| row.split(|c| c == ' ' && self.command == "times")),
+        );
         let mut holds = lines.len() == expected.len();
         for ((time, line, stream), expected) in lines.into_iter().zip(expected) {
             holds &= match &*self.command {
@@ -143,21 +183,30 @@ impl Case {
         let mut left = Vec::from_iter(items(series));
         for row in &self.rows {
             let (labels, values) = labels(row)?;
-            let expected =
-                Vec::from_iter(steps.iter().zip(values.split_whitespace()).filter(|(_, value)| *value != "_"));
+            let expected = Vec::from_iter(
+                steps
+                    .iter()
+                    .zip(values.split_whitespace())
+                    .filter(|(_, value)| *value != "_"),
+            );
             let fits = |one: &&Value| {
                 let points = Vec::from_iter(items(&one["values"]).chain(one.get("value")));
                 let is_at = |point: &Value, time: i64| {
-                    point[0].as_f64().is_some_and(|at| (at - time as f64 / SECOND as f64).abs() < 1e-4)
+                    point[0]
+                        .as_f64()
+                        .is_some_and(|at| (at - time as f64 / SECOND as f64).abs() < 1e-4)
                 };
                 same_labels(&one["metric"], &labels)
                     && points.len() == expected.len()
-                    && points
-                        .iter()
-                        .zip(&expected)
-                        .all(|(got, (time, value))| is_at(got, **time) && same_number(text(&got[1]), value))
+                    && points.iter().zip(&expected).all(|(got, (time, value))| {
+                        is_at(got, **time) && same_number(text(&got[1]), value)
+                    })
             };
-            let Some(at) = left.iter().position(fits).filter(|at| *at == 0 || self.command != "ordered") else {
+            let Some(at) = left
+                .iter()
+                .position(fits)
+                .filter(|at| *at == 0 || self.command != "ordered")
+            else {
                 return Ok(false);
             };
             left.remove(at);
@@ -169,7 +218,9 @@ impl Case {
 #[tokio::test]
 async fn all_cases_hold() -> Result<()> {
     let (server, base) = (Server::start(Store::Local).await?, base_time()?);
-    let (streams, queries): (Vec<_>, Vec<_>) = cases()?.into_iter().partition(|case| case.command == "stream");
+    let (streams, queries): (Vec<_>, Vec<_>) = cases()?
+        .into_iter()
+        .partition(|case| case.command == "stream");
     assert!(queries.len() >= 900);
     for stream in streams {
         stream.push(&server, base).await.context(stream.place)?;
@@ -177,12 +228,25 @@ async fn all_cases_hold() -> Result<()> {
     for state in STATES {
         move_to(&server, state).await?;
         let mut failed = Vec::new();
-        for case @ Case { place, command, argument, rows, .. } in &queries {
+        for case @ Case {
+            place,
+            command,
+            argument,
+            rows,
+            ..
+        } in &queries
+        {
             let wrong = case.check(&server, base).await.err();
-            failed
-                .extend(wrong.map(|got| format!("{place}: {command} {argument}\n  expected {rows:?}\n  got {got:#}")));
+            failed.extend(wrong.map(|got| {
+                format!("{place}: {command} {argument}\n  expected {rows:?}\n  got {got:#}")
+            }));
         }
-        assert!(failed.is_empty(), "{} cases fail in the state {state}:\n{}", failed.len(), failed.join("\n"));
+        assert!(
+            failed.is_empty(),
+            "{} cases fail in the state {state}:\n{}",
+            failed.len(),
+            failed.join("\n")
+        );
     }
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! LogQL through a real server. The same queries must give the same answers from tails, flushed blocks and compacted
-//! blocks.
+//! LogQL through a real server. The same queries must give the same answers from tails, flushed
+//! blocks and compacted blocks.
 
 mod corpus;
 mod random;
@@ -28,14 +28,28 @@ async fn move_to(server: &Server, state: &str) -> Result<()> {
 const STATES: [&str; 3] = ["tail", "flushed", "compacted"];
 
 async fn send(server: &Server, tenant: &str, path: &str, body: &serde_json::Value) -> Result<()> {
-    let response = server.http().post(server.url(path)).header("x-scope-orgid", tenant).json(body).send().await?;
+    let response = server
+        .http()
+        .post(server.url(path))
+        .header("x-scope-orgid", tenant)
+        .json(body)
+        .send()
+        .await?;
     ensure!(response.status().is_success(), "{}", response.text().await?);
     Ok(())
 }
 
 /// Returns the status and the body of an answer.
-async fn ask(server: &Server, tenant: &str, path: &str, form: &[(&str, String)]) -> Result<(u16, String)> {
-    let request = server.http().post(server.url(&format!("/loki/api/v1/{path}"))).header("x-scope-orgid", tenant);
+async fn ask(
+    server: &Server,
+    tenant: &str,
+    path: &str,
+    form: &[(&str, String)],
+) -> Result<(u16, String)> {
+    let request = server
+        .http()
+        .post(server.url(&format!("/loki/api/v1/{path}")))
+        .header("x-scope-orgid", tenant);
     let response = request.form(form).send().await?;
     Ok((response.status().as_u16(), response.text().await?))
 }

@@ -15,7 +15,9 @@ async fn deep_and_long_queries_do_not_overflow_the_stack() -> Result<()> {
     let server = Server::start(Store::Local).await?;
     push(&server, &[(ago(5), "a=1")]).await?;
     for depth in [30, 120, 1000, 10_000] {
-        let nest = |open: &str, core: &str, close: &str| [&open.repeat(depth), core, &close.repeat(depth)].concat();
+        let nest = |open: &str, core: &str, close: &str| {
+            [&open.repeat(depth), core, &close.repeat(depth)].concat()
+        };
         for query in [
             nest("(", "vector(1)", ")"),
             nest("sum(", "vector(1)", ")"),
@@ -30,8 +32,14 @@ async fn deep_and_long_queries_do_not_overflow_the_stack() -> Result<()> {
             format!("{{{}}}", nest("", "app=`shop`", ",a!=`b`")),
             format!("{SHOP} |~ `{}`", nest("(", "a", ")")),
             format!("{SHOP} | json a=`{}`", nest("", "a", ".a")),
-            format!("{SHOP} | line_format `{}`", nest("{{if 1}}", "a", "{{end}}")),
-            format!("{SHOP} | line_format `{{{{{}}}}}`", nest("(lower ", ".a", ")")),
+            format!(
+                "{SHOP} | line_format `{}`",
+                nest("{{if 1}}", "a", "{{end}}")
+            ),
+            format!(
+                "{SHOP} | line_format `{{{{{}}}}}`",
+                nest("(lower ", ".a", ")")
+            ),
         ] {
             for path in ["query", "format_query"] {
                 let name = format!("{path} of {query:.60} at depth {depth}");
@@ -48,12 +56,30 @@ async fn deep_and_long_queries_do_not_overflow_the_stack() -> Result<()> {
 async fn costly_expressions_and_templates_end() -> Result<()> {
     let server = Server::start(Store::Local).await?;
     push(&server, &[(ago(5), "a".repeat(100_000) + "!")]).await?;
-    for stage in ["|~ `^(a+)+$`", "|~ `(a|aa)*b`", "|~ `(.*a){20}$`", "|> `<_>a<_>a<_>a<_>a<_>a<_>b`"] {
+    for stage in [
+        "|~ `^(a+)+$`",
+        "|~ `(a|aa)*b`",
+        "|~ `(.*a){20}$`",
+        "|> `<_>a<_>a<_>a<_>a<_>a<_>b`",
+    ] {
         equal(find(&server, &format!("{SHOP} {stage}")).await?.len(), 0)?;
     }
-    push_to(&server, "deep", &[(ago(5), r#"{"a":"#.repeat(30_000) + "1" + &"}".repeat(30_000))]).await?;
+    push_to(
+        &server,
+        "deep",
+        &[(
+            ago(5),
+            r#"{"a":"#.repeat(30_000) + "1" + &"}".repeat(30_000),
+        )],
+    )
+    .await?;
     for stage in ["json", "unpack", "line_format `{{ fromJson __line__ }}`"] {
-        equal(find(&server, &format!("{{app=`deep`}} | {stage}")).await?.len(), 1)?;
+        equal(
+            find(&server, &format!("{{app=`deep`}} | {stage}"))
+                .await?
+                .len(),
+            1,
+        )?;
     }
     get(&server, "detected_fields?query={app=`deep`}").await?;
 
@@ -68,11 +94,22 @@ async fn costly_expressions_and_templates_end() -> Result<()> {
         r#"{{ define "a" }}{{ template "a" }}{{ template "a" }}{{ end }}{{ template "a" }}"#,
     ];
     let doubling = "| line_format `{{ __line__ }}{{ __line__ }}`".repeat(15);
-    for stages in templates.map(|template| format!("| line_format `{template}`")).into_iter().chain([doubling]) {
-        let request = request(&server, Method::POST, &format!("query_range?query={SHOP} {stages}"));
+    for stages in templates
+        .map(|template| format!("| line_format `{template}`"))
+        .into_iter()
+        .chain([doubling])
+    {
+        let request = request(
+            &server,
+            Method::POST,
+            &format!("query_range?query={SHOP} {stages}"),
+        );
         let (status, body) = send(request).await.context(stages.clone())?;
         let is_marked = status == 200 && body.contains("TemplateFormatErr");
-        ensure!(is_marked || [400, 422].contains(&status), "{stages}: {status} {body:.300}");
+        ensure!(
+            is_marked || [400, 422].contains(&status),
+            "{stages}: {status} {body:.300}"
+        );
     }
     stop_with_bounded_memory(server, 1024).await
 }
@@ -81,16 +118,29 @@ async fn costly_expressions_and_templates_end() -> Result<()> {
 async fn a_line_of_ten_megabytes_is_refused_and_the_longest_valid_line_works() -> Result<()> {
     let server = Server::start(Store::Local).await?;
     let line = "some word ".repeat(1_000_000) + "needle";
-    let refusal = push(&server, &[(ago(5), &*line), (ago(4), "short")]).await.err().context("no refusal")?;
+    let refusal = push(&server, &[(ago(5), &*line), (ago(4), "short")])
+        .await
+        .err()
+        .context("no refusal")?;
     has(&refusal.to_string(), "line has 10000006")?;
     let logs = json!({ "resourceLogs": [{ "scopeLogs": [{ "logRecords": [{ "body": { "stringValue": line } }] }] }] });
-    has(&with_status(200, server.http().post(server.url("/otlp/v1/logs")).json(&logs)).await?, "body has 10000006")?;
+    has(
+        &with_status(
+            200,
+            server.http().post(server.url("/otlp/v1/logs")).json(&logs),
+        )
+        .await?,
+        "body has 10000006",
+    )?;
     equal(find(&server, "{service_name=~`.+`}").await?, ["short"])?;
 
     let line = &line[line.len() - (256 << 10)..];
     push(&server, &[(ago(3), line)]).await?;
     for state in ["tail", "flushed"] {
-        ensure!(find(&server, &format!("{SHOP} |= `needle`")).await? == [line], "{state}: the line differs");
+        ensure!(
+            find(&server, &format!("{SHOP} |= `needle`")).await? == [line],
+            "{state}: the line differs"
+        );
         for path in ["patterns", "detected_fields", "context"] {
             get(&server, &format!("{path}?query={SHOP}")).await?;
         }
@@ -99,7 +149,8 @@ async fn a_line_of_ten_megabytes_is_refused_and_the_longest_valid_line_works() -
     stop_with_bounded_memory(server, 1024).await
 }
 
-/// `STREAMS` sets the number of streams. With more than the default, a query may hit a limit, but must report it.
+/// `STREAMS` sets the number of streams. With more than the default, a query may hit a limit, but
+/// must report it.
 #[tokio::test(flavor = "multi_thread")]
 async fn many_streams() -> Result<()> {
     const DEFAULT: usize = 20_000;
@@ -108,11 +159,18 @@ async fn many_streams() -> Result<()> {
     push_streams(&server, count).await?;
     type Extract = fn(&Value) -> Value;
     let length: Extract = |answer| json!(items(&answer["data"]).count());
-    let samples: Extract =
-        |answer| items(&answer["data"]["result"]).map(|sample| json!([sample["metric"], sample["value"][1]])).collect();
+    let samples: Extract = |answer| {
+        items(&answer["data"]["result"])
+            .map(|sample| json!([sample["metric"], sample["value"][1]]))
+            .collect()
+    };
     let newest = [count - 2, count - 1].map(|n| format!("{n:08}"));
     let cases: [(&str, Extract, Value); 9] = [
-        ("labels", |answer| answer["data"].clone(), json!(["app", "pod", "service_name"])),
+        (
+            "labels",
+            |answer| answer["data"].clone(),
+            json!(["app", "pod", "service_name"]),
+        ),
         ("label/pod/values", length, json!(count)),
         ("series?match[]={app=`shop`}", length, json!(count)),
         (
@@ -120,14 +178,26 @@ async fn many_streams() -> Result<()> {
             |stats| json!([stats["streams"], stats["entries"]]),
             json!([count, count + 1]),
         ),
-        ("index/volume?query={pod=~`.+`}&limit=1", samples, json!([[{ "pod": "p7" }, "13"]])),
+        (
+            "index/volume?query={pod=~`.+`}&limit=1",
+            samples,
+            json!([[{ "pod": "p7" }, "13"]]),
+        ),
         (
             "query?query=topk(1, sum by (pod) (count_over_time({app=`shop`}[1h])))",
             samples,
             json!([[{ "pod": "p7" }, "2"]]),
         ),
-        ("query?query=sum(count_over_time({app=`shop`}[1h]))", samples, json!([[{}, (count + 1).to_string()]])),
-        ("query_range?query={app=`shop`}&limit=2", |answer| json!(lines(&answer["data"]["result"])), json!(newest)),
+        (
+            "query?query=sum(count_over_time({app=`shop`}[1h]))",
+            samples,
+            json!([[{}, (count + 1).to_string()]]),
+        ),
+        (
+            "query_range?query={app=`shop`}&limit=2",
+            |answer| json!(lines(&answer["data"]["result"])),
+            json!(newest),
+        ),
         (
             "query_range?query={pod=`p7`}",
             |answer| json!(lines(&answer["data"]["result"])),
@@ -135,11 +205,18 @@ async fn many_streams() -> Result<()> {
         ),
     ];
     for state in ["tail", "flushed"] {
-        println!("{state}: {count} streams, peak {} MiB", server.memory()?.peak >> 20);
+        println!(
+            "{state}: {count} streams, peak {} MiB",
+            server.memory()?.peak >> 20
+        );
         for (target, extract, expected) in &cases {
             let started = Instant::now();
             let (status, body) = send(request(&server, Method::GET, target)).await?;
-            println!("{status} {:>8.1?} peak {:>4} MiB  {target}", started.elapsed(), server.memory()?.peak >> 20);
+            println!(
+                "{status} {:>8.1?} peak {:>4} MiB  {target}",
+                started.elapsed(),
+                server.memory()?.peak >> 20
+            );
             if status == 422 && count > DEFAULT {
                 println!("    {body}");
                 continue;
@@ -167,8 +244,14 @@ async fn push_streams(server: &Server, count: usize) -> Result<()> {
         json!({ "stream": labels, "values": [[time.to_string(), line]] })
     };
     for first in (0..count).step_by(5000) {
-        let streams = (first..count.min(first + 5000)).map(|n| stream(n, start + n as i64, &format!("{n:08}")));
+        let streams = (first..count.min(first + 5000))
+            .map(|n| stream(n, start + n as i64, &format!("{n:08}")));
         with_status(204, push_request(server, streams.collect())).await?;
     }
-    with_status(204, push_request(server, json!([stream(7, start, "extra")]))).await.map(drop)
+    with_status(
+        204,
+        push_request(server, json!([stream(7, start, "extra")])),
+    )
+    .await
+    .map(drop)
 }

@@ -6,7 +6,8 @@ use super::*;
 async fn lines_of_one_time_keep_their_arrival_order() -> Result<()> {
     let mut server = Server::start(Store::Local).await?;
     let time = ago(3 * 3600);
-    // The texts are not in alphabetical order. Lines with equal timestamps are spread over pushes, blocks and pages.
+    // The texts are not in alphabetical order. Lines with equal timestamps are spread over pushes,
+    // blocks and pages.
     let sent = Vec::from_iter((0..100).map(|n| (time + n / 45, format!("line {}", n * 37 % 100))));
     for (number, lines) in sent.chunks(20).enumerate() {
         push(&server, lines).await?;
@@ -30,10 +31,16 @@ async fn lines_of_one_time_keep_their_arrival_order() -> Result<()> {
 async fn read(server: &Server, direction: &str, limit: usize) -> Result<Vec<String>> {
     let (mut found, mut cursor) = (Vec::new(), String::new());
     for page in 1..20 {
-        let target = format!("query_range?query={SHOP}&since=6h&direction={direction}&limit={limit}{cursor}");
+        let target = format!(
+            "query_range?query={SHOP}&since=6h&direction={direction}&limit={limit}{cursor}"
+        );
         let answer = get(server, &target).await?;
-        found.extend(items(&answer["data"]["result"][0]["values"]).map(|entry| text(&entry[1]).to_owned()));
-        let Some(next) = answer["cursor"].as_str() else { return Ok(found) };
+        found.extend(
+            items(&answer["data"]["result"][0]["values"]).map(|entry| text(&entry[1]).to_owned()),
+        );
+        let Some(next) = answer["cursor"].as_str() else {
+            return Ok(found);
+        };
         equal(found.len(), page * limit)?;
         cursor = format!("&cursor={next}");
     }
@@ -43,8 +50,15 @@ async fn read(server: &Server, direction: &str, limit: usize) -> Result<Vec<Stri
 #[tokio::test(flavor = "multi_thread")]
 async fn context_centres_on_the_match_among_lines_of_one_time() -> Result<()> {
     let (mut server, time) = (Server::start(Store::Local).await?, ago(5));
-    push(&server, &Vec::from_iter((0..9).map(|n| (time, format!("line {n}"))))).await?;
+    push(
+        &server,
+        &Vec::from_iter((0..9).map(|n| (time, format!("line {n}")))),
+    )
+    .await?;
     let answer = get(&server, &format!("context?query={SHOP} |= `3`&limit=1")).await?;
-    equal(lines(&answer["data"]["result"]), ["line 2", "line 3", "line 4"])?;
+    equal(
+        lines(&answer["data"]["result"]),
+        ["line 2", "line 3", "line 4"],
+    )?;
     server.stop().await
 }

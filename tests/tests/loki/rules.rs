@@ -18,12 +18,21 @@ const GROUP: &str = r#"
 const NO_PACK: (&str, &str) = ("BONGHWA_RULER__RULE_PACK", "none");
 
 async fn read(server: &Server, path: &str) -> Result<Value> {
-    Ok(yaml(&with_status(200, server.http().get(server.url(path))).await?)?)
+    Ok(yaml(
+        &with_status(200, server.http().get(server.url(path))).await?,
+    )?)
 }
 
 async fn fires_and_records(server: &Server) -> Result<()> {
-    push(server, &[(ago(90), "declined amount=5"), (ago(80), "declined amount=7"), (ago(70), "paid amount=30")])
-        .await?;
+    push(
+        server,
+        &[
+            (ago(90), "declined amount=5"),
+            (ago(80), "declined amount=7"),
+            (ago(70), "paid amount=30"),
+        ],
+    )
+    .await?;
     eventually(async || {
         let alerts = &read(server, "/loki/prometheus/api/v1/alerts").await?["data"]["alerts"];
         equal((items(alerts).count(), text(&alerts[0]["state"])), (1, "firing"))?;
@@ -42,7 +51,10 @@ async fn fires_and_records(server: &Server) -> Result<()> {
 async fn a_loki_rule_file_works_unchanged() -> Result<()> {
     let dir = tempfile::tempdir()?;
     std::fs::write(dir.path().join("loki.yml"), format!("groups:\n-{GROUP}"))?;
-    let env = [NO_PACK, ("BONGHWA_RULER__RULES", &dir.path().to_string_lossy())];
+    let env = [
+        NO_PACK,
+        ("BONGHWA_RULER__RULES", &dir.path().to_string_lossy()),
+    ];
     let mut server = Server::start_with(Store::Local, &env).await?;
     fires_and_records(&server).await?;
     server.stop().await
@@ -51,13 +63,24 @@ async fn a_loki_rule_file_works_unchanged() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_apis_of_loki_and_mimir_keep_their_groups_apart() -> Result<()> {
     let mut server = Server::start_with(Store::Local, &[NO_PACK]).await?;
-    let (loki, mimir) = ("/loki/api/v1/rules/team", "/mimir/prometheus/config/v1/rules/team");
-    let promql = "{ name: payments, interval: 1s, rules: [{ alert: Absent, expr: absent(nothing) }] }";
+    let (loki, mimir) = (
+        "/loki/api/v1/rules/team",
+        "/mimir/prometheus/config/v1/rules/team",
+    );
+    let promql =
+        "{ name: payments, interval: 1s, rules: [{ alert: Absent, expr: absent(nothing) }] }";
     let lines_only = "{ name: lines, rules: [{ alert: Lines, expr: '{app=`shop`}' }] }";
-    for (path, group, status) in
-        [(loki, GROUP, 202), (mimir, promql, 202), (loki, promql, 400), (mimir, GROUP, 400), (loki, lines_only, 400)]
-    {
-        let post = server.http().post(server.url(path)).header("content-type", "application/yaml");
+    for (path, group, status) in [
+        (loki, GROUP, 202),
+        (mimir, promql, 202),
+        (loki, promql, 400),
+        (mimir, GROUP, 400),
+        (loki, lines_only, 400),
+    ] {
+        let post = server
+            .http()
+            .post(server.url(path))
+            .header("content-type", "application/yaml");
         with_status(status, post.body(group)).await.context(group)?;
     }
     let group: Value = yaml(GROUP)?;
@@ -69,6 +92,9 @@ async fn the_apis_of_loki_and_mimir_keep_their_groups_apart() -> Result<()> {
 
     with_status(202, request(&server, Method::DELETE, "rules/team/payments")).await?;
     with_status(404, request(&server, Method::GET, "rules/team")).await?;
-    equal(read(&server, mimir).await?, json!({ "team": [yaml::<Value>(promql)?] }))?;
+    equal(
+        read(&server, mimir).await?,
+        json!({ "team": [yaml::<Value>(promql)?] }),
+    )?;
     server.stop().await
 }

@@ -14,21 +14,36 @@ struct Tail(WebSocketStream<TcpStream>);
 impl Tail {
     /// Opens a live tail on the `SHOP` stream. `more` may add stages and parameters.
     async fn open(server: &Server, more: &str, headers: &[(&'static str, &str)]) -> Result<Self> {
-        let url = request(server, Method::GET, &format!("tail?query={SHOP}{more}")).build()?.url().clone();
-        let mut request = url.as_str().replacen("http", "ws", 1).into_client_request()?;
+        let url = request(server, Method::GET, &format!("tail?query={SHOP}{more}"))
+            .build()?
+            .url()
+            .clone();
+        let mut request = url
+            .as_str()
+            .replacen("http", "ws", 1)
+            .into_client_request()?;
         for (name, value) in headers {
             request.headers_mut().insert(*name, value.parse()?);
         }
-        // Fix the size of the receive buffer. Otherwise the kernel would grow it, and the server would not see a slow
-        // reader.
+        // Fix the size of the receive buffer. Otherwise the kernel would grow it, and the server
+        // would not see a slow reader.
         let socket = TcpSocket::new_v4()?;
         socket.set_recv_buffer_size(128 << 10)?;
-        Ok(Tail(client_async(request, socket.connect(url.authority().parse()?).await?).await?.0))
+        Ok(Tail(
+            client_async(request, socket.connect(url.authority().parse()?).await?)
+                .await?
+                .0,
+        ))
     }
 
     async fn frame(&mut self) -> Result<Message> {
-        let mut frames = self.0.by_ref().filter(|frame| std::future::ready(!matches!(frame, Ok(Message::Ping(_)))));
-        Ok(tokio::time::timeout(DEADLINE, frames.next()).await?.context("the connection ended")??)
+        let mut frames = self
+            .0
+            .by_ref()
+            .filter(|frame| std::future::ready(!matches!(frame, Ok(Message::Ping(_)))));
+        Ok(tokio::time::timeout(DEADLINE, frames.next())
+            .await?
+            .context("the connection ended")??)
     }
 
     async fn message(&mut self) -> Result<Value> {
@@ -36,11 +51,15 @@ impl Tail {
         serde_json::from_str(frame.to_text()?).with_context(|| format!("{frame:?}"))
     }
 
-    /// Reads until the line `last` arrives, and returns the lines before it. Fails if the server dropped any line.
+    /// Reads until the line `last` arrives, and returns the lines before it. Fails if the server
+    /// dropped any line.
     async fn before(&mut self, last: &str) -> Result<Vec<String>> {
         let mut found = Vec::new();
         while found.pop_if(|line| line == last).is_none() {
-            let message = self.message().await.with_context(|| format!("no {last:?} after {found:?}"))?;
+            let message = self
+                .message()
+                .await
+                .with_context(|| format!("no {last:?} after {found:?}"))?;
             ensure!(message["dropped_entries"].is_null(), "{message}");
             found.extend(lines(&message["streams"]));
         }
@@ -66,17 +85,32 @@ async fn each_line_comes_once_through_a_separate_querier() -> Result<()> {
 }
 
 async fn each_line_comes_once(ingester: &Server, querier: &Server) -> Result<()> {
-    push(ingester, &[(ago(30), "over the limit"), (ago(20), "in a block")]).await?;
+    push(
+        ingester,
+        &[(ago(30), "over the limit"), (ago(20), "in a block")],
+    )
+    .await?;
     ingester.flush().await?;
     push(ingester, &[(ago(10), "in memory"), (ago(9), "noise")]).await?;
-    equal(find(querier, &format!("{SHOP} |= `in `")).await?, ["in a block", "in memory"])?;
+    equal(
+        find(querier, &format!("{SHOP} |= `in `")).await?,
+        ["in a block", "in memory"],
+    )?;
     let mut tail = Tail::open(querier, " != `noise`&limit=2", &[]).await?;
     equal(tail.before("in memory").await?, ["in a block"])?;
 
     let sent = Vec::from_iter((0..60).map(|n| format!("line {n:02}")));
     for (n, line) in sent.iter().enumerate() {
-        // Two of every three lines arrive out of order: they are older than lines that were already delivered.
-        push(ingester, &[(ago([0, 60, 7200][n % 3]), line.as_str()), (ago(0), "noise")]).await?;
+        // Two of every three lines arrive out of order: they are older than lines that were already
+        // delivered.
+        push(
+            ingester,
+            &[
+                (ago([0, 60, 7200][n % 3]), line.as_str()),
+                (ago(0), "noise"),
+            ],
+        )
+        .await?;
         push_to(ingester, "mail", &[(ago(0), "another stream")]).await?;
         if n % 7 < 2 {
             ingester.flush().await?;
@@ -87,7 +121,11 @@ async fn each_line_comes_once(ingester: &Server, querier: &Server) -> Result<()>
     let mut found = tail.before("end").await?;
     found.sort();
     equal(found, sent)?;
-    let count = get(querier, &format!("query?query=sum(count_over_time({SHOP} != `noise` [3h]))")).await?;
+    let count = get(
+        querier,
+        &format!("query?query=sum(count_over_time({SHOP} != `noise` [3h]))"),
+    )
+    .await?;
     equal(&count["data"]["result"][0]["value"][1], "64")
 }
 
@@ -96,7 +134,8 @@ async fn a_delay_lets_late_lines_catch_up() -> Result<()> {
     let mut server = Server::start(Store::Local).await?;
     let mut delayed = Tail::open(&server, "&delay_for=2", &[]).await?;
     let mut direct = Tail::open(&server, "", &[]).await?;
-    // This line is five minutes in the future, so the delayed tail holds it back even on a slow machine.
+    // This line is five minutes in the future, so the delayed tail holds it back even on a slow
+    // machine.
     push(&server, &[(ago(-300), "not due")]).await?;
     direct.before("not due").await?;
     let time = ago(0);
@@ -119,12 +158,22 @@ async fn a_slow_reader_is_told_what_it_missed() -> Result<()> {
     while received + dropped < total {
         let message = slow.message().await?;
         for entry in items(&message["streams"][0]["values"]) {
-            ensure!(times.insert(text(&entry[0]).parse::<i64>()?), "{} came twice", entry[0]);
+            ensure!(
+                times.insert(text(&entry[0]).parse::<i64>()?),
+                "{} came twice",
+                entry[0]
+            );
             received += 1;
         }
         for entry in items(&message["dropped_entries"]) {
-            equal(&entry["labels"], &json!({ "app": "shop", "service_name": "shop" }))?;
-            ensure!(times.insert(text(&entry["timestamp"]).parse()?), "{entry} came twice");
+            equal(
+                &entry["labels"],
+                &json!({ "app": "shop", "service_name": "shop" }),
+            )?;
+            ensure!(
+                times.insert(text(&entry["timestamp"]).parse()?),
+                "{entry} came twice"
+            );
         }
         dropped += message["dropped_count"].as_u64().unwrap_or(0) as usize;
     }
@@ -139,26 +188,56 @@ async fn a_slow_reader_is_told_what_it_missed() -> Result<()> {
 async fn the_handshake_is_checked_and_a_stop_closes_the_connection() -> Result<()> {
     let mut server = Server::start(Store::Local).await?;
     let own = server.url("");
-    for (more, origin, status) in
-        [("", "https://other.example", "403"), ("", "null", "403"), ("&delay_for=6", &own, "400"), (" |", &own, "400")]
-    {
-        has(&Tail::open(&server, more, &[("origin", origin)]).await.err().context("no refusal")?.to_string(), status)?;
+    for (more, origin, status) in [
+        ("", "https://other.example", "403"),
+        ("", "null", "403"),
+        ("&delay_for=6", &own, "400"),
+        (" |", &own, "400"),
+    ] {
+        has(
+            &Tail::open(&server, more, &[("origin", origin)])
+                .await
+                .err()
+                .context("no refusal")?
+                .to_string(),
+            status,
+        )?;
     }
-    has(&with_status(400, request(&server, Method::GET, &format!("tail?query={SHOP}"))).await?, "WebSocket")?;
+    has(
+        &with_status(
+            400,
+            request(&server, Method::GET, &format!("tail?query={SHOP}")),
+        )
+        .await?,
+        "WebSocket",
+    )?;
 
     let time = ago(10);
-    push(&server, &[(time - 1, "before the start"), (time, "level=warn")]).await?;
-    let headers = [("origin", &*own), ("x-loki-response-encoding-flags", "categorize-labels")];
+    push(
+        &server,
+        &[(time - 1, "before the start"), (time, "level=warn")],
+    )
+    .await?;
+    let headers = [
+        ("origin", &*own),
+        ("x-loki-response-encoding-flags", "categorize-labels"),
+    ];
     let mut tail = Tail::open(&server, &format!(" | logfmt&start={time}"), &headers).await?;
     let other_tenant = Tail::open(&server, "", &[("x-scope-orgid", "other")]).await?;
     let labels = json!({ "structuredMetadata": { "detected_level": "warn" }, "parsed": { "level": "warn" } });
     let values = json!([[time.to_string(), "level=warn", labels]]);
     let stream = json!({ "stream": { "app": "shop", "service_name": "shop" }, "values": values });
-    equal(tail.message().await?, json!({ "encodingFlags": ["categorize-labels"], "streams": [stream] }))?;
+    equal(
+        tail.message().await?,
+        json!({ "encodingFlags": ["categorize-labels"], "streams": [stream] }),
+    )?;
     server.stop().await?;
     for mut tail in [tail, other_tenant] {
         let frame = tail.frame().await?;
-        ensure!(matches!(&frame, Message::Close(Some(close)) if u16::from(close.code) == 1001), "{frame:?}");
+        ensure!(
+            matches!(&frame, Message::Close(Some(close)) if u16::from(close.code) == 1001),
+            "{frame:?}"
+        );
     }
     Ok(())
 }

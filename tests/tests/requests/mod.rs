@@ -30,14 +30,28 @@ fn three<T>(make: impl Fn(u64) -> T, change: impl Fn(&mut T)) -> Vec<T> {
 }
 
 fn resource(service: &str) -> Option<Resource> {
-    Some(Resource { attributes: vec![attribute("service.name", text(service))], ..Default::default() })
+    Some(Resource {
+        attributes: vec![attribute("service.name", text(service))],
+        ..Default::default()
+    })
 }
 
 /// Encodes a request with three log records.
 pub fn logs(service: &str, change: impl Fn(&mut Log)) -> Vec<u8> {
-    let make = |time_unix_nano| Log { time_unix_nano, body: Some(text("a body")), ..Default::default() };
-    let scope_logs = vec![ScopeLogs { log_records: three(make, change), ..Default::default() }];
-    let resource_logs = vec![ResourceLogs { resource: resource(service), scope_logs, ..Default::default() }];
+    let make = |time_unix_nano| Log {
+        time_unix_nano,
+        body: Some(text("a body")),
+        ..Default::default()
+    };
+    let scope_logs = vec![ScopeLogs {
+        log_records: three(make, change),
+        ..Default::default()
+    }];
+    let resource_logs = vec![ResourceLogs {
+        resource: resource(service),
+        scope_logs,
+        ..Default::default()
+    }];
     ExportLogsServiceRequest { resource_logs }.encode_to_vec()
 }
 
@@ -51,18 +65,42 @@ pub fn spans(service: &str, change: impl Fn(&mut SpanMessage)) -> Vec<u8> {
         end_time_unix_nano: time + 1_000,
         ..Default::default()
     };
-    let scope_spans = vec![ScopeSpans { spans: three(make, change), ..Default::default() }];
-    let resource_spans = vec![ResourceSpans { resource: resource(service), scope_spans, ..Default::default() }];
+    let scope_spans = vec![ScopeSpans {
+        spans: three(make, change),
+        ..Default::default()
+    }];
+    let resource_spans = vec![ResourceSpans {
+        resource: resource(service),
+        scope_spans,
+        ..Default::default()
+    }];
     ExportTraceServiceRequest { resource_spans }.encode_to_vec()
 }
 
 /// Encodes a request with three points of one gauge.
 pub fn metrics(service: &str, change: impl Fn(&mut Point)) -> Vec<u8> {
-    let make = |time_unix_nano| Point { time_unix_nano, value: double(1.5), ..Default::default() };
-    let data = Some(Data::Gauge(Gauge { data_points: three(make, change) }));
-    let metrics = vec![Metric { name: "a.gauge".into(), data, ..Default::default() }];
-    let scope_metrics = vec![ScopeMetrics { metrics, ..Default::default() }];
-    let resource_metrics = vec![ResourceMetrics { resource: resource(service), scope_metrics, ..Default::default() }];
+    let make = |time_unix_nano| Point {
+        time_unix_nano,
+        value: double(1.5),
+        ..Default::default()
+    };
+    let data = Some(Data::Gauge(Gauge {
+        data_points: three(make, change),
+    }));
+    let metrics = vec![Metric {
+        name: "a.gauge".into(),
+        data,
+        ..Default::default()
+    }];
+    let scope_metrics = vec![ScopeMetrics {
+        metrics,
+        ..Default::default()
+    }];
+    let resource_metrics = vec![ResourceMetrics {
+        resource: resource(service),
+        scope_metrics,
+        ..Default::default()
+    }];
     ExportMetricsServiceRequest { resource_metrics }.encode_to_vec()
 }
 
@@ -78,17 +116,27 @@ pub fn double_attribute(key: &str, value: f64) -> KeyValue {
 
 /// Returns `count` different attributes.
 pub fn many(count: usize) -> Vec<KeyValue> {
-    (0..count).map(|n| attribute(&format!("key.{n}"), text("value"))).collect()
+    (0..count)
+        .map(|n| attribute(&format!("key.{n}"), text("value")))
+        .collect()
 }
 
 /// Returns lists that are nested `levels` deep.
 pub fn nested(levels: usize) -> AnyValue {
-    (0..levels).fold(text("bottom"), |inner, _| any(any_value::Value::ArrayValue(ArrayValue { values: vec![inner] })))
+    (0..levels).fold(text("bottom"), |inner, _| {
+        any(any_value::Value::ArrayValue(ArrayValue {
+            values: vec![inner],
+        }))
+    })
 }
 
 /// OTLP/JSON: three log records of a service, the second with a body of nested arrays.
 pub fn json_nested(service: &str, levels: usize) -> String {
-    let nested = [r#"{"arrayValue":{"values":["#.repeat(levels), "]}}".repeat(levels)].concat();
+    let nested = [
+        r#"{"arrayValue":{"values":["#.repeat(levels),
+        "]}}".repeat(levels),
+    ]
+    .concat();
     json_logs(service, &format!(r#""body":{nested}"#))
 }
 
@@ -107,5 +155,9 @@ fn json_logs(service: &str, second: &str) -> String {
 
 /// A link with this trace id.
 pub fn link(trace_id: Vec<u8>) -> span::Link {
-    span::Link { trace_id, span_id: vec![1; 8], ..Default::default() }
+    span::Link {
+        trace_id,
+        span_id: vec![1; 8],
+        ..Default::default()
+    }
 }

@@ -1,4 +1,5 @@
-//! Checks the responses of the Tempo and Jaeger APIs field by field. Also tests commands and rules for traces.
+//! Checks the responses of the Tempo and Jaeger APIs field by field. Also tests commands and rules
+//! for traces.
 
 use std::time::Duration;
 
@@ -19,7 +20,11 @@ async fn shop() -> Result<(Server, i64)> {
     load(
         &server,
         "bank",
-        &[r#"14 11 10.25 750 pay :status="error""#, "event 20 retry attempt=2", "31 - 20 2000 sync"],
+        &[
+            r#"14 11 10.25 750 pay :status="error""#,
+            "event 20 retry attempt=2",
+            "31 - 20 2000 sync",
+        ],
         base,
     )
     .await?;
@@ -29,8 +34,16 @@ async fn shop() -> Result<(Server, i64)> {
 #[tokio::test]
 async fn tempo_answers() -> Result<()> {
     let (server, base) = shop().await?;
-    let ask = async |target: &str| get(&server, &format!("/tempo/api/{target};start={base};end={}", base + 120)).await;
-    let (start, millis) = (format!("{}000000000", base + 10), |seconds: i64| format!("{}000", base + seconds));
+    let ask = async |target: &str| {
+        get(
+            &server,
+            &format!("/tempo/api/{target};start={base};end={}", base + 120),
+        )
+        .await
+    };
+    let (start, millis) = (format!("{}000000000", base + 10), |seconds: i64| {
+        format!("{}000", base + seconds)
+    });
     let three = |key| json!([{ "key": key, "value": { "intValue": "3" } }]);
     let span = json!({ "spanID": "0000000000000011", "name": "order", "startTimeUnixNano": start,
         "durationNanos": "1000000000", "attributes": three("items") });
@@ -44,18 +57,66 @@ async fn tempo_answers() -> Result<()> {
         "exemplars": [{ "labels": id, "value": 1.0, "timestampMs": millis(10) }] });
     let one = |kind, value| json!([{ "type": kind, "value": value }]);
     let cases = [
-        ("search?q={nestedSetParent<0 && .items > 2}", "traces", json!([trace])),
-        ("metrics/query_range?step=1m;q={.items > 2} | count_over_time() by (span.items)", "series", json!([series])),
-        ("metrics/query?q={} | max_over_time(duration)", "series", json!([{ "labels": [], "value": 2.0 }])),
-        ("search/tags?", "tagNames", json!(["attempt", "env", "items", "service.name"])),
-        ("v2/search/tags?scope=event", "scopes", json!([{ "name": "event", "tags": ["attempt"] }])),
-        ("search/tags?scope=resource;q={status=error}", "tagNames", json!(["service.name"])),
-        ("search/tag/service.name/values?", "tagValues", json!(["bank", "shop"])),
-        ("v2/search/tag/resource.service.name/values?limit=1", "tagValues", one("string", "bank")),
-        ("v2/search/tag/span.items/values?q={span.items=}", "tagValues", one("int", "3")),
-        ("v2/search/tag/status/values?q={name=`pay`}", "tagValues", one("keyword", "error")),
-        ("v2/search/tag/name/values?q={status=error && name= }", "tagValues", one("string", "pay")),
-        ("v2/search/tag/rootName/values?q={name=`pay`}", "tagValues", one("string", "order")),
+        (
+            "search?q={nestedSetParent<0 && .items > 2}",
+            "traces",
+            json!([trace]),
+        ),
+        (
+            "metrics/query_range?step=1m;q={.items > 2} | count_over_time() by (span.items)",
+            "series",
+            json!([series]),
+        ),
+        (
+            "metrics/query?q={} | max_over_time(duration)",
+            "series",
+            json!([{ "labels": [], "value": 2.0 }]),
+        ),
+        (
+            "search/tags?",
+            "tagNames",
+            json!(["attempt", "env", "items", "service.name"]),
+        ),
+        (
+            "v2/search/tags?scope=event",
+            "scopes",
+            json!([{ "name": "event", "tags": ["attempt"] }]),
+        ),
+        (
+            "search/tags?scope=resource;q={status=error}",
+            "tagNames",
+            json!(["service.name"]),
+        ),
+        (
+            "search/tag/service.name/values?",
+            "tagValues",
+            json!(["bank", "shop"]),
+        ),
+        (
+            "v2/search/tag/resource.service.name/values?limit=1",
+            "tagValues",
+            one("string", "bank"),
+        ),
+        (
+            "v2/search/tag/span.items/values?q={span.items=}",
+            "tagValues",
+            one("int", "3"),
+        ),
+        (
+            "v2/search/tag/status/values?q={name=`pay`}",
+            "tagValues",
+            one("keyword", "error"),
+        ),
+        (
+            "v2/search/tag/name/values?q={status=error && name= }",
+            "tagValues",
+            one("string", "pay"),
+        ),
+        (
+            "v2/search/tag/rootName/values?q={name=`pay`}",
+            "tagValues",
+            one("string", "order"),
+        ),
     ];
     let searches = [
         ("", "231"),
@@ -70,7 +131,11 @@ async fn tempo_answers() -> Result<()> {
             assert_eq!(&ask(target).await?[key], expected, "{state}: {target}");
         }
         for (parameters, expected) in searches {
-            assert_eq!(found(&server, parameters).await?.concat(), expected, "{state}: {parameters}");
+            assert_eq!(
+                found(&server, parameters).await?.concat(),
+                expected,
+                "{state}: {parameters}"
+            );
         }
     }
     Ok(())
@@ -79,31 +144,57 @@ async fn tempo_answers() -> Result<()> {
 /// Writes attributes as `key=value`, separated by spaces.
 fn pairs(attributes: &Value) -> String {
     let value = |any: &Value| {
-        any.as_object().into_iter().flatten().map(|(_, value)| value.to_string().replace('"', "")).collect::<String>()
+        any.as_object()
+            .into_iter()
+            .flatten()
+            .map(|(_, value)| value.to_string().replace('"', ""))
+            .collect::<String>()
     };
-    Vec::from_iter(items(attributes).map(|pair| format!("{}={}", text(&pair["key"]), value(&pair["value"])))).join(" ")
+    Vec::from_iter(
+        items(attributes).map(|pair| format!("{}={}", text(&pair["key"]), value(&pair["value"]))),
+    )
+    .join(" ")
 }
 
 #[tokio::test]
 async fn traces_drilldown_answers() -> Result<()> {
     let (server, base) = shop().await?;
     let failed = r#"41 - 30 100 refund :status="error""#;
-    load(&server, "bank", &[failed, r#"event 5 exception exception.type="Declined" exception.message="no""#], base)
-        .await?;
+    load(
+        &server,
+        "bank",
+        &[
+            failed,
+            r#"event 5 exception exception.type="Declined" exception.message="no""#,
+        ],
+        base,
+    )
+    .await?;
     // The range does not start at a multiple of the step.
-    let ask =
-        async |target: String| get(&server, &format!("/api/{target};start={};end={}", base + 7, base + 107)).await;
+    let ask = async |target: String| {
+        get(
+            &server,
+            &format!("/api/{target};start={};end={}", base + 7, base + 107),
+        )
+        .await
+    };
     let metrics: [(&str, &[&str]); 5] = [
         (
             "} | rate() by(resource.service.name)",
-            &["resource.service.name=bank 0.02", "resource.service.name=shop 0.02"],
+            &[
+                "resource.service.name=bank 0.02",
+                "resource.service.name=shop 0.02",
+            ],
         ),
         ("&& status=error} | rate()", &[" 0.01"]),
         (
             "&& resource.env != nil} | quantile_over_time(duration, 0.9) by(name)",
             &["name=order p=0.9 1.0", "name=ping p=0.9 0.005"],
         ),
-        ("} | histogram_over_time(duration)", &["__bucket=1.073741824 1.0", "__bucket=2.147483648 1.0"]),
+        (
+            "} | histogram_over_time(duration)",
+            &["__bucket=1.073741824 1.0", "__bucket=2.147483648 1.0"],
+        ),
         (
             "} | compare({status=error})",
             &[
@@ -132,15 +223,29 @@ async fn traces_drilldown_answers() -> Result<()> {
             let answer =
                 ask(format!("metrics/query_range?step=100s;q={{nestedSetParent<0 && true {rest} with(sample=true)"))
                     .await?;
-            let series = Vec::from_iter(
-                items(&answer["series"]).map(|one| format!("{} {}", pairs(&one["labels"]), one["samples"][0]["value"])),
+            let series =
+                Vec::from_iter(items(&answer["series"]).map(|one| {
+                    format!("{} {}", pairs(&one["labels"]), one["samples"][0]["value"])
+                }));
+            assert!(
+                expected
+                    .iter()
+                    .all(|one| series.iter().any(|own| own == one)),
+                "{state}: {rest}: {series:?}"
             );
-            assert!(expected.iter().all(|one| series.iter().any(|own| own == one)), "{state}: {rest}: {series:?}");
         }
         for (query, expected) in searches {
-            let answer = ask(format!("search?limit=200;spss=20;q={query} with(most_recent=true)")).await?;
-            let spans = items(&answer["traces"]).flat_map(|trace| items(&trace["spanSets"][0]["spans"]));
-            assert_eq!(Vec::from_iter(spans.map(|span| pairs(&span["attributes"]))), expected, "{state}: {query}");
+            let answer = ask(format!(
+                "search?limit=200;spss=20;q={query} with(most_recent=true)"
+            ))
+            .await?;
+            let spans =
+                items(&answer["traces"]).flat_map(|trace| items(&trace["spanSets"][0]["spans"]));
+            assert_eq!(
+                Vec::from_iter(spans.map(|span| pairs(&span["attributes"]))),
+                expected,
+                "{state}: {query}"
+            );
         }
     }
     Ok(())
@@ -149,21 +254,41 @@ async fn traces_drilldown_answers() -> Result<()> {
 #[tokio::test]
 async fn only_the_selected_spans_must_be_in_the_time_range() -> Result<()> {
     let (server, base) = (Server::start(Store::Local).await?, base_time()?);
-    let rows = ["11 - 10 1 a", "12 11 70 500 b", "event 1 first n=1", "event 2 second n=2"];
+    let rows = [
+        "11 - 10 1 a",
+        "12 11 70 500 b",
+        "event 1 first n=1",
+        "event 2 second n=2",
+    ];
     load(&server, "shop", &rows, base).await?;
     // The repeated span must not count twice.
     load(&server, "shop", &rows[1..], base).await?;
     let cases = [
         ("{name=`a`} >> {} | count_over_time()", json!([0.0, 1.0])),
-        ("{name=`a`} && {name=`b`} | count_over_time()", json!([1.0, 1.0])),
-        ("{name=`a`} &>> {name=`b`} | max_over_time(duration * 2)", json!([0.002, 1.0])),
-        ("{} > {event:name=`second`} | max_over_time(event.n)", json!([null, 2.0])),
+        (
+            "{name=`a`} && {name=`b`} | count_over_time()",
+            json!([1.0, 1.0]),
+        ),
+        (
+            "{name=`a`} &>> {name=`b`} | max_over_time(duration * 2)",
+            json!([0.002, 1.0]),
+        ),
+        (
+            "{} > {event:name=`second`} | max_over_time(event.n)",
+            json!([null, 2.0]),
+        ),
         ("({name=`b`} | rate()) / 0", json!(["NaN", "Infinity"])),
     ];
     for (query, expected) in cases {
         for (start, expected) in [base, base + 60].into_iter().zip(items(&expected)) {
-            let answer =
-                get(&server, &format!("/api/metrics/query?start={start};end={};q={query}", start + 60)).await?;
+            let answer = get(
+                &server,
+                &format!(
+                    "/api/metrics/query?start={start};end={};q={query}",
+                    start + 60
+                ),
+            )
+            .await?;
             assert_eq!(&answer["series"][0]["value"], expected, "{query}");
         }
     }
@@ -173,14 +298,30 @@ async fn only_the_selected_spans_must_be_in_the_time_range() -> Result<()> {
 #[tokio::test]
 async fn jaeger_answers() -> Result<()> {
     let (server, base) = shop().await?;
-    let ask =
-        async |target: &str| get(&server, &format!("/jaeger/api/{target}")).await.map(|mut all| all["data"].take());
+    let ask = async |target: &str| {
+        get(&server, &format!("/jaeger/api/{target}"))
+            .await
+            .map(|mut all| all["data"].take())
+    };
     assert_eq!(ask("services").await?, json!(["bank", "shop"]));
-    assert_eq!(ask("services/bank/operations").await?, json!(["pay", "sync"]));
-    assert_eq!(ask("dependencies").await?, json!([{ "parent": "shop", "child": "bank", "callCount": 1 }]));
-    let (traces, id, start) = (ask("traces/1").await?, format!("{:032}", 1), base * 1_000_000 + 10_250_000);
+    assert_eq!(
+        ask("services/bank/operations").await?,
+        json!(["pay", "sync"])
+    );
+    assert_eq!(
+        ask("dependencies").await?,
+        json!([{ "parent": "shop", "child": "bank", "callCount": 1 }])
+    );
+    let (traces, id, start) = (
+        ask("traces/1").await?,
+        format!("{:032}", 1),
+        base * 1_000_000 + 10_250_000,
+    );
     let tag = |key, kind, value| json!({ "key": key, "type": kind, "value": value });
-    let fields = [tag("event", "string", json!("retry")), tag("attempt", "int64", json!(2))];
+    let fields = [
+        tag("event", "string", json!("retry")),
+        tag("attempt", "int64", json!(2)),
+    ];
     let pay = json!({ "traceID": id, "spanID": "0000000000000014", "operationName": "pay", "startTime": start,
         "references": [{ "refType": "CHILD_OF", "traceID": id, "spanID": "0000000000000011" }], "duration": 750_000,
         "tags": [tag("otel.status_code", "string", json!("ERROR")), tag("error", "bool", json!(true))],
@@ -197,7 +338,11 @@ async fn jaeger_answers() -> Result<()> {
         "maxDuration=1s",
         &format!("end={start}"),
     ] {
-        assert_eq!(ask(&format!("traces?service=bank;{more}")).await?, traces, "{more}");
+        assert_eq!(
+            ask(&format!("traces?service=bank;{more}")).await?,
+            traces,
+            "{more}"
+        );
     }
     Ok(())
 }
@@ -207,7 +352,10 @@ async fn commands_print_traces_and_series() -> Result<()> {
     let (server, _) = shop().await?;
     let address = format!("--address={}", server.url(""));
     let run = async |args: &[&str]| {
-        tools::run(&Vec::from_iter(args.iter().chain([&&*address]).map(|arg| arg.as_ref()))).await
+        tools::run(&Vec::from_iter(
+            args.iter().chain([&&*address]).map(|arg| arg.as_ref()),
+        ))
+        .await
     };
     let waterfall = [
         "████████████████████████████████████████     1.0s  shop: order",
@@ -215,11 +363,26 @@ async fn commands_print_traces_and_series() -> Result<()> {
         "          ░░░░░░░░░░                      250.0ms    shop: audit",
         "          ██████████████████████████████  750.0ms    bank: pay  ERROR",
     ];
-    assert_eq!(Vec::from_iter(run(&["trace", "1"]).await?.lines().take(4)), waterfall);
+    assert_eq!(
+        Vec::from_iter(run(&["trace", "1"]).await?.lines().take(4)),
+        waterfall
+    );
     let table = run(&["query", "traceql", "{ status = error }", "--start=now-6h"]).await?;
-    assert!(table.contains("Z  1      1000  4      1       shop     order"), "{table}");
-    let table = run(&["query", "traceql", "{} | rate() by (name)", "--start=now-6h"]).await?;
-    assert!(table.contains(r#"{name="pay"}"#) && table.contains("(6 rows)"), "{table}");
+    assert!(
+        table.contains("Z  1      1000  4      1       shop     order"),
+        "{table}"
+    );
+    let table = run(&[
+        "query",
+        "traceql",
+        "{} | rate() by (name)",
+        "--start=now-6h",
+    ])
+    .await?;
+    assert!(
+        table.contains(r#"{name="pay"}"#) && table.contains("(6 rows)"),
+        "{table}"
+    );
     Ok(())
 }
 
@@ -227,8 +390,7 @@ async fn commands_print_traces_and_series() -> Result<()> {
 async fn a_rule_fires() -> Result<()> {
     let server = Server::start(Store::Local).await?;
     let expr = "{ status = error } | count_over_time() by (resource.service.name, span.code) > 1";
-    let group =
-        json!({ "name": "a", "language": "traceql", "interval": "1s", "rules": [{ "alert": "A", "expr": expr }] });
+    let group = json!({ "name": "a", "language": "traceql", "interval": "1s", "rules": [{ "alert": "A", "expr": expr }] });
     server
         .http()
         .post(server.url("/mimir/prometheus/config/v1/rules/team"))
@@ -236,14 +398,30 @@ async fn a_rule_fires() -> Result<()> {
         .send()
         .await?
         .error_for_status()?;
-    let rows =
-        [(1, 500), (2, 500), (3, 503)].map(|(n, code)| format!(r#"{n}1 - -9 1 pay :status="error" code={code}"#));
-    load(&server, "bank", &rows, UNIX_EPOCH.elapsed()?.as_secs() as i64).await?;
+    let rows = [(1, 500), (2, 500), (3, 503)]
+        .map(|(n, code)| format!(r#"{n}1 - -9 1 pay :status="error" code={code}"#));
+    load(
+        &server,
+        "bank",
+        &rows,
+        UNIX_EPOCH.elapsed()?.as_secs() as i64,
+    )
+    .await?;
     let labels = wait::until("the alert fires", Duration::from_secs(60), || async {
-        let alerts = get(&server, "/api/v1/alerts").await.map_err(|error| error.to_string())?;
-        let labels = Vec::from_iter(items(&alerts["data"]["alerts"]).map(|alert| alert["labels"].clone()));
-        if labels.is_empty() { Err(alerts.to_string()) } else { Ok(labels) }
+        let alerts = get(&server, "/api/v1/alerts")
+            .await
+            .map_err(|error| error.to_string())?;
+        let labels =
+            Vec::from_iter(items(&alerts["data"]["alerts"]).map(|alert| alert["labels"].clone()));
+        if labels.is_empty() {
+            Err(alerts.to_string())
+        } else {
+            Ok(labels)
+        }
     });
-    assert_eq!(labels.await?, [json!({ "alertname": "A", "resource_service_name": "bank", "span_code": "500" })]);
+    assert_eq!(
+        labels.await?,
+        [json!({ "alertname": "A", "resource_service_name": "bank", "span_code": "500" })]
+    );
     Ok(())
 }

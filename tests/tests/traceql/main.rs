@@ -1,5 +1,5 @@
-//! TraceQL through a real server. The same queries must give the same answers from tails, flushed blocks and compacted
-//! blocks.
+//! TraceQL through a real server. The same queries must give the same answers from tails, flushed
+//! blocks and compacted blocks.
 
 mod api;
 mod bad_input;
@@ -31,15 +31,31 @@ async fn move_to(server: &Server, state: &str) -> Result<()> {
 
 /// Sends spans as OTLP JSON.
 async fn send(server: &Server, tenant: &str, body: &Value) -> Result<()> {
-    let response =
-        server.http().post(server.url("/v1/traces")).header("x-scope-orgid", tenant).json(body).send().await?;
+    let response = server
+        .http()
+        .post(server.url("/v1/traces"))
+        .header("x-scope-orgid", tenant)
+        .json(body)
+        .send()
+        .await?;
     ensure!(response.status().is_success(), "{}", response.text().await?);
     Ok(())
 }
 
 /// Returns the status and the body of an answer.
-async fn ask(server: &Server, tenant: &str, path: &str, parameters: &[(&str, String)]) -> Result<(u16, String)> {
-    let response = server.http().get(server.url(path)).header("x-scope-orgid", tenant).query(parameters).send().await?;
+async fn ask(
+    server: &Server,
+    tenant: &str,
+    path: &str,
+    parameters: &[(&str, String)],
+) -> Result<(u16, String)> {
+    let response = server
+        .http()
+        .get(server.url(path))
+        .header("x-scope-orgid", tenant)
+        .query(parameters)
+        .send()
+        .await?;
     Ok((response.status().as_u16(), response.text().await?))
 }
 
@@ -53,15 +69,28 @@ fn text(value: &Value) -> &str {
 
 /// Sends spans in the notation of the corpus to the default tenant.
 async fn load(server: &Server, service: &str, rows: &[impl ToString], base: i64) -> Result<()> {
-    send(server, "default", &notation::request(service, &Vec::from_iter(rows.iter().map(|row| row.to_string())), base)?)
-        .await
+    send(
+        server,
+        "default",
+        &notation::request(
+            service,
+            &Vec::from_iter(rows.iter().map(|row| row.to_string())),
+            base,
+        )?,
+    )
+    .await
 }
 
-/// Returns the JSON answer to `path?a=b;c=d`. The values are not URL-encoded, so that people can read them.
+/// Returns the JSON answer to `path?a=b;c=d`. The values are not URL-encoded, so that people can
+/// read them.
 async fn get(server: &Server, target: &str) -> Result<Value> {
     let (path, pairs) = target.split_once('?').unwrap_or((target, ""));
-    let pairs =
-        Vec::from_iter(pairs.split(';').filter_map(|pair| pair.split_once('=')).map(|(a, b)| (a, b.to_owned())));
+    let pairs = Vec::from_iter(
+        pairs
+            .split(';')
+            .filter_map(|pair| pair.split_once('='))
+            .map(|(a, b)| (a, b.to_owned())),
+    );
     let (status, body) = ask(server, "default", path, &pairs).await?;
     ensure!(status == 200, "{target:.200}: {status} {body}");
     Ok(serde_json::from_str(&body)?)
@@ -70,5 +99,7 @@ async fn get(server: &Server, target: &str) -> Result<Value> {
 /// Returns the ids of the traces that a search of the last six hours finds.
 async fn found(server: &Server, parameters: &str) -> Result<Vec<String>> {
     let answer = get(server, &format!("/api/search?since=6h;{parameters}")).await?;
-    Ok(items(&answer["traces"]).map(|trace| text(&trace["traceID"]).into()).collect())
+    Ok(items(&answer["traces"])
+        .map(|trace| text(&trace["traceID"]).into())
+        .collect())
 }

@@ -7,7 +7,14 @@ use serde_json::{Value, json};
 
 pub type Fields = BTreeMap<String, Value>;
 
-const KINDS: [&str; 6] = ["unspecified", "internal", "server", "client", "producer", "consumer"];
+const KINDS: [&str; 6] = [
+    "unspecified",
+    "internal",
+    "server",
+    "client",
+    "producer",
+    "consumer",
+];
 const STATUSES: [&str; 3] = ["unset", "ok", "error"];
 
 /// Returns the first `N` words and the text after them.
@@ -41,18 +48,26 @@ fn any_value(value: &Value) -> Value {
         Value::Bool(_) => json!({ "boolValue": value }),
         Value::Number(number) if number.is_i64() => json!({ "intValue": number.to_string() }),
         Value::Number(_) => json!({ "doubleValue": value }),
-        Value::Array(values) => json!({ "arrayValue": { "values": Vec::from_iter(values.iter().map(any_value)) } }),
+        Value::Array(values) => {
+            json!({ "arrayValue": { "values": Vec::from_iter(values.iter().map(any_value)) } })
+        }
         _ => json!({ "stringValue": value }),
     }
 }
 
 fn attributes(fields: Fields) -> Value {
-    fields.iter().map(|(key, value)| json!({ "key": key, "value": any_value(value) })).collect()
+    fields
+        .iter()
+        .map(|(key, value)| json!({ "key": key, "value": any_value(value) }))
+        .collect()
 }
 
 /// Returns the OTLP number of a kind or a status.
 fn code(name: Option<Value>, names: &[&str]) -> Result<usize> {
-    name.map_or(Some(0), |name| names.iter().position(|known| name == *known)).context("unknown kind or status")
+    name.map_or(Some(0), |name| {
+        names.iter().position(|known| name == *known)
+    })
+    .context("unknown kind or status")
 }
 
 fn nanos(number: &str, unit: f64) -> Result<i64> {
@@ -60,7 +75,11 @@ fn nanos(number: &str, unit: f64) -> Result<i64> {
 }
 
 fn add_to_last(spans: &mut [Value], list: &str, item: Value) -> Result<()> {
-    spans.last_mut().and_then(|span| span[list].as_array_mut()).context("an event or link has no span")?.push(item);
+    spans
+        .last_mut()
+        .and_then(|span| span[list].as_array_mut())
+        .context("an event or link has no span")?
+        .push(item);
     Ok(())
 }
 
@@ -85,9 +104,16 @@ pub fn request(argument: &str, rows: &[String], base: i64) -> Result<Value> {
             ([id, parent, seconds], rest) => {
                 let ([millis, name], rest) = words(rest);
                 let mut own = fields(rest)?;
-                let (kind, status) = (code(own.remove(":kind"), &KINDS)?, code(own.remove(":status"), &STATUSES)?);
+                let (kind, status) = (
+                    code(own.remove(":kind"), &KINDS)?,
+                    code(own.remove(":status"), &STATUSES)?,
+                );
                 let message = own.remove(":message").unwrap_or_else(|| json!(""));
-                let parent = if parent == "-" { String::new() } else { format!("{parent:0>16}") };
+                let parent = if parent == "-" {
+                    String::new()
+                } else {
+                    format!("{parent:0>16}")
+                };
                 start = base * 1_000_000_000 + nanos(seconds, 1e9)?;
                 spans.push(json!({
                     "traceId": format!("{:0>32}", trace_of(id)),
@@ -109,5 +135,7 @@ pub fn request(argument: &str, rows: &[String], base: i64) -> Result<Value> {
     let mut resource = fields(rest)?;
     resource.insert("service.name".into(), json!(service));
     let scopes = json!([{ "scope": scope, "spans": spans }]);
-    Ok(json!({ "resourceSpans": [{ "resource": { "attributes": attributes(resource) }, "scopeSpans": scopes }] }))
+    Ok(
+        json!({ "resourceSpans": [{ "resource": { "attributes": attributes(resource) }, "scopeSpans": scopes }] }),
+    )
 }

@@ -27,15 +27,23 @@ const NO_CACHES: [(&str, &str); 4] = [
     ("BONGHWA_QUERY__CACHE_MEMORY_BYTES", "0B"),
 ];
 
-/// Reads a number from an environment variable, or returns the default. Set the variable for a longer manual run.
+/// Reads a number from an environment variable, or returns the default. Set the variable for a
+/// longer manual run.
 fn scale(variable: &str, default: u64) -> u64 {
-    std::env::var(variable).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
+    std::env::var(variable)
+        .ok()
+        .and_then(|text| text.parse().ok())
+        .unwrap_or(default)
 }
 
 /// Sends records of each signal. They are a day old, so their blocks are compacted at once.
 async fn send(sender: &Sender, oracle: &Oracle, count: usize) -> Result<()> {
     static WORKER: AtomicU64 = AtomicU64::new(1000);
-    let mut generator = Generator::new(19, WORKER.fetch_add(1, Ordering::Relaxed), Generator::now() - DAY);
+    let mut generator = Generator::new(
+        19,
+        WORKER.fetch_add(1, Ordering::Relaxed),
+        Generator::now() - DAY,
+    );
     for signal in Signal::ALL {
         let batch = generator.batch(signal, count);
         oracle.sent(&batch);
@@ -57,9 +65,16 @@ fn files(directory: &Path) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(directory)? {
         let path = entry?.path();
-        found.extend(if path.is_dir() { files(&path)? } else { vec![path] });
+        found.extend(if path.is_dir() {
+            files(&path)?
+        } else {
+            vec![path]
+        });
     }
-    found.retain(|path| path.extension().is_some_and(|extension| extension == "parquet"));
+    found.retain(|path| {
+        path.extension()
+            .is_some_and(|extension| extension == "parquet")
+    });
     found.sort();
     Ok(found)
 }
@@ -83,13 +98,33 @@ async fn acks(oracle: &Oracle, more: usize) -> Result<()> {
     .await
 }
 
-/// Starts a cluster whose nodes run all roles. `prepare` gets each node with its number, before it starts.
-async fn three_nodes(objects: &Path, prepare: impl Fn(usize, &mut Node) -> Result<()>) -> Result<[Node; 3]> {
-    let mut nodes = [Node::new("a", "all")?, Node::new("b", "all")?, Node::new("c", "all")?];
-    let (peers, store) = (nodes.each_ref().map(Node::grpc).join(","), format!("file://{}", objects.display()));
+/// Starts a cluster whose nodes run all roles. `prepare` gets each node with its number, before it
+/// starts.
+async fn three_nodes(
+    objects: &Path,
+    prepare: impl Fn(usize, &mut Node) -> Result<()>,
+) -> Result<[Node; 3]> {
+    let mut nodes = [
+        Node::new("a", "all")?,
+        Node::new("b", "all")?,
+        Node::new("c", "all")?,
+    ];
+    let (peers, store) = (
+        nodes.each_ref().map(Node::grpc).join(","),
+        format!("file://{}", objects.display()),
+    );
     for (number, node) in nodes.iter_mut().enumerate() {
-        node.args
-            .extend(["--meta-peers", &peers, "--object-store", &store, "--replication-factor", "3"].map(Into::into));
+        node.args.extend(
+            [
+                "--meta-peers",
+                &peers,
+                "--object-store",
+                &store,
+                "--replication-factor",
+                "3",
+            ]
+            .map(Into::into),
+        );
         prepare(number, node)?;
         node.restart()?;
     }

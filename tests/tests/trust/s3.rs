@@ -11,7 +11,8 @@ use crate::{NO_CACHES, add_blocks, eventually, files, send};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// Starts a server, writes two blocks of each signal, and then injects these faults into the object store.
+/// Starts a server, writes two blocks of each signal, and then injects these faults into the object
+/// store.
 async fn filled(faults: FaultMix) -> Result<(Server, Arc<S3>, Oracle)> {
     let (s3, oracle) = (S3::start(seed::draw("s3")).await?, Oracle::default());
     let compactor = [
@@ -19,7 +20,11 @@ async fn filled(faults: FaultMix) -> Result<(Server, Arc<S3>, Oracle)> {
         ("BONGHWA_COMPACTOR__CONCURRENCY", "3"),
         ("BONGHWA_COMPACTOR__GRACE", "20s"),
     ];
-    let server = Server::start_with(Store::S3(s3.clone()), &[&NO_CACHES[..], &compactor].concat()).await?;
+    let server = Server::start_with(
+        Store::S3(s3.clone()),
+        &[&NO_CACHES[..], &compactor].concat(),
+    )
+    .await?;
     add_blocks(&server, &oracle).await?;
     add_blocks(&server, &oracle).await?;
     s3.faults().set(faults);
@@ -39,7 +44,11 @@ async fn queries_and_compactions_outlast_a_bad_store() -> Result<()> {
 }
 
 async fn throttled() -> Result<()> {
-    let (mut server, s3, oracle) = filled(FaultMix { slow_down: 1.0, ..Default::default() }).await?;
+    let (mut server, s3, oracle) = filled(FaultMix {
+        slow_down: 1.0,
+        ..Default::default()
+    })
+    .await?;
     let recover = async {
         wait::moment(MINUTE).await;
         s3.faults().clear();
@@ -52,7 +61,11 @@ async fn throttled() -> Result<()> {
 }
 
 async fn slow_uploads() -> Result<()> {
-    let (mut server, s3, oracle) = filled(FaultMix { upload_delay: MINUTE, ..Default::default() }).await?;
+    let (mut server, s3, oracle) = filled(FaultMix {
+        upload_delay: MINUTE,
+        ..Default::default()
+    })
+    .await?;
     send(&server.sender(), &oracle, 10).await?;
     let later_ones_are_fast = async {
         wait::moment(MINUTE - Duration::from_secs(5)).await;
@@ -65,15 +78,23 @@ async fn slow_uploads() -> Result<()> {
 }
 
 async fn cut_connections() -> Result<()> {
-    let (mut server, s3, oracle) = filled(FaultMix { torn: 0.2, lost_answer: 0.1, ..Default::default() }).await?;
+    let (mut server, s3, oracle) = filled(FaultMix {
+        torn: 0.2,
+        lost_answer: 0.1,
+        ..Default::default()
+    })
+    .await?;
     let flushed = files(&s3.objects())?;
     oracle.check(&server.sql()).await?;
     compact(&server).await?;
-    eventually("the replaced blocks are deleted, without bulk delete", async || {
-        server.compact().await?;
-        ensure!(!flushed.iter().any(|block| block.exists()));
-        Ok(())
-    })
+    eventually(
+        "the replaced blocks are deleted, without bulk delete",
+        async || {
+            server.compact().await?;
+            ensure!(!flushed.iter().any(|block| block.exists()));
+            Ok(())
+        },
+    )
     .await?;
     ensure!(s3.faults().struck(Fault::Torn) > 0, "{}", s3.faults());
     s3.faults().clear();
@@ -82,10 +103,20 @@ async fn cut_connections() -> Result<()> {
 }
 
 async fn gone() -> Result<()> {
-    let (mut server, s3, _) = filled(FaultMix { slow_down: 1.0, ..Default::default() }).await?;
-    let answer = server.sql().ask("SELECT max(body) FROM logs", "application/json").await?;
+    let (mut server, s3, _) = filled(FaultMix {
+        slow_down: 1.0,
+        ..Default::default()
+    })
+    .await?;
+    let answer = server
+        .sql()
+        .ask("SELECT max(body) FROM logs", "application/json")
+        .await?;
     let said = answer.text();
-    ensure!(answer.status == 503 && said.contains("SlowDown") && said.contains(".parquet"), "{said}");
+    ensure!(
+        answer.status == 503 && said.contains("SlowDown") && said.contains(".parquet"),
+        "{said}"
+    );
     s3.faults().clear();
     server.stop().await
 }

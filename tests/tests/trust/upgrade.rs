@@ -1,5 +1,5 @@
-//! Restarts three nodes one by one, under load. If `UPGRADE_FROM` names the binary of a release, the nodes first run
-//! that binary.
+//! Restarts three nodes one by one, under load. If `UPGRADE_FROM` names the binary of a release,
+//! the nodes first run that binary.
 
 use std::sync::Arc;
 
@@ -10,7 +10,11 @@ use crate::{acks, eventually, send, three_nodes};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rolling_upgrade_loses_nothing() -> Result<()> {
-    let (seed, oracle, objects) = (seed::draw("upgrade"), Arc::<Oracle>::default(), tempfile::tempdir()?);
+    let (seed, oracle, objects) = (
+        seed::draw("upgrade"),
+        Arc::<Oracle>::default(),
+        tempfile::tempdir()?,
+    );
     let mut nodes = three_nodes(objects.path(), |_, node| {
         if let Some(release) = std::env::var_os("UPGRADE_FROM") {
             node.program = release.into();

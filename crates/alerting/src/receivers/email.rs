@@ -36,45 +36,78 @@ pub(super) const KIND: Kind = Kind {
 
 /// Finds the configuration errors that can be detected without an alert.
 pub(super) fn check(fields: &Fields) -> Result<(), String> {
-    for key in ["to", "from"].into_iter().filter(|key| !fields.text(key).contains("{{")) {
+    for key in ["to", "from"]
+        .into_iter()
+        .filter(|key| !fields.text(key).contains("{{"))
+    {
         mailboxes(key, fields.text(key))?;
     }
     if !["", fields.text("auth_username")].contains(&fields.text("auth_identity")) {
-        return Err("`auth_identity` differs from `auth_username`, which is not supported: leave it out".into());
+        return Err(
+            "`auth_identity` differs from `auth_username`, which is not supported: leave it out"
+                .into(),
+        );
     }
     smarthost(fields).map(drop)
 }
 
 fn smarthost(fields: &Fields) -> Result<(&str, u16), String> {
-    let parts = fields.text("smarthost").rsplit_once(':').filter(|(host, _)| !host.contains('/'));
-    let parts = parts.and_then(|(host, port)| Some((host.trim_matches(['[', ']']), port.parse().ok()?)));
-    parts.ok_or_else(|| "`smarthost` is no host with a port: write it like smtp.example.com:587".into())
+    let parts = fields
+        .text("smarthost")
+        .rsplit_once(':')
+        .filter(|(host, _)| !host.contains('/'));
+    let parts =
+        parts.and_then(|(host, port)| Some((host.trim_matches(['[', ']']), port.parse().ok()?)));
+    parts.ok_or_else(|| {
+        "`smarthost` is no host with a port: write it like smtp.example.com:587".into()
+    })
 }
 
 fn mailboxes(key: &str, list: &str) -> Result<Vec<Mailbox>, String> {
-    let parsed = list.trim().trim_end_matches(',').parse::<Mailboxes>().map(Vec::from).unwrap_or_default();
+    let parsed = list
+        .trim()
+        .trim_end_matches(',')
+        .parse::<Mailboxes>()
+        .map(Vec::from)
+        .unwrap_or_default();
     match parsed.is_empty() {
-        true => {
-            Err(format!("`{key}` is {:?}: write addresses like a@example.com, with commas between", clip(list, 80)))
-        }
+        true => Err(format!(
+            "`{key}` is {:?}: write addresses like a@example.com, with commas between",
+            clip(list, 80)
+        )),
         false => Ok(parsed),
     }
 }
 
-/// Builds the mail from the rendered settings. As in Alertmanager, only `to` decides who receives it.
+/// Builds the mail from the rendered settings. As in Alertmanager, only `to` decides who receives
+/// it.
 fn message(keys: &Value) -> Result<Message, String> {
-    let (from, to) = (mailboxes("from", text(&keys["from"]))?.remove(0), mailboxes("to", text(&keys["to"]))?);
-    let envelope = Envelope::new(Some(from.email.clone()), to.iter().map(|to| to.email.clone()).collect());
+    let (from, to) = (
+        mailboxes("from", text(&keys["from"]))?.remove(0),
+        mailboxes("to", text(&keys["to"]))?,
+    );
+    let envelope = Envelope::new(
+        Some(from.email.clone()),
+        to.iter().map(|to| to.email.clone()).collect(),
+    );
     let one_line = |value: &Value| clip(text(value).replace(char::is_control, " ").trim(), 900);
     let mut mail = Message::builder()
         .envelope(envelope.map_err(|error| error.to_string())?)
-        .message_id(Some(format!("<{:x}.{:x}@{}>", seam::unix_nanos(), seam::random(), from.email.domain())))
+        .message_id(Some(format!(
+            "<{:x}.{:x}@{}>",
+            seam::unix_nanos(),
+            seam::random(),
+            from.email.domain()
+        )))
         .subject(one_line(&keys["subject"]))
         .from(from);
     mail = to.into_iter().fold(mail, |mail, to| mail.to(to));
     for (name, value) in keys["headers"].as_object().into_iter().flatten() {
-        let valid = HeaderName::new_from_ascii(name.clone()).ok().filter(|_| !name.contains(char::is_control));
-        let name = valid.ok_or_else(|| format!("`headers` has {name:?}: use letters, digits and dashes"))?;
+        let valid = HeaderName::new_from_ascii(name.clone())
+            .ok()
+            .filter(|_| !name.contains(char::is_control));
+        let name = valid
+            .ok_or_else(|| format!("`headers` has {name:?}: use letters, digits and dashes"))?;
         mail = mail.raw_header(HeaderValue::new(name, one_line(value)));
     }
     let mail = match [&keys["text"], &keys["html"]].map(|body| text(body).to_owned()) {
@@ -86,17 +119,39 @@ fn message(keys: &Value) -> Result<Message, String> {
 }
 
 /// Sends the mail, and returns the server's answer.
-pub(super) async fn send(fields: &Fields, tls: &TlsOptions, keys: &Value) -> Result<String, Failure> {
+pub(super) async fn send(
+    fields: &Fields,
+    tls: &TlsOptions,
+    keys: &Value,
+) -> Result<String, Failure> {
     let mail = message(keys).map_err(Failure::lasting)?;
     let sending = async {
         let mut connection = connect(fields, tls).await?;
-        let answer = connection.send(mail.envelope(), &mail.formatted()).await.map_err(failed("`from` and `to`"))?;
-        Ok((connection, format!("{} {}", answer.code(), answer.first_line().unwrap_or_default())))
+        let answer = connection
+            .send(mail.envelope(), &mail.formatted())
+            .await
+            .map_err(failed("`from` and `to`"))?;
+        Ok((
+            connection,
+            format!(
+                "{} {}",
+                answer.code(),
+                answer.first_line().unwrap_or_default()
+            ),
+        ))
     };
-    let silent = |_| Err(Failure::passing("the server gave no answer in time: check `smarthost` and its port".into()));
-    let sent = seam::timeout(TIMEOUT * 3, sending).await.unwrap_or_else(silent);
-    let (mut connection, answer) =
-        sent.map_err(|failure| Failure { message: fields.redact(failure.message), ..failure })?;
+    let silent = |_| {
+        Err(Failure::passing(
+            "the server gave no answer in time: check `smarthost` and its port".into(),
+        ))
+    };
+    let sent = seam::timeout(TIMEOUT * 3, sending)
+        .await
+        .unwrap_or_else(silent);
+    let (mut connection, answer) = sent.map_err(|failure| Failure {
+        message: fields.redact(failure.message),
+        ..failure
+    })?;
     // The server has the mail, whatever happens now.
     let _ = seam::timeout(TIMEOUT / 10, connection.quit()).await;
     Ok(answer)
@@ -104,22 +159,39 @@ pub(super) async fn send(fields: &Fields, tls: &TlsOptions, keys: &Value) -> Res
 
 /// Opens an SMTP connection that is ready to send a mail.
 async fn connect(fields: &Fields, options: &TlsOptions) -> Result<AsyncSmtpConnection, Failure> {
-    let ((host, port), hello) =
-        (smarthost(fields).map_err(Failure::lasting)?, ClientId::Domain(fields.text("hello").into()));
+    let ((host, port), hello) = (
+        smarthost(fields).map_err(Failure::lasting)?,
+        ClientId::Domain(fields.text("hello").into()),
+    );
     let tls = || seam::in_place(|| tls(host, options));
-    let implicit =
-        fields.flag("force_implicit_tls") || fields.text("force_implicit_tls").is_empty() && port == IMPLICIT_TLS;
-    let connecting =
-        AsyncSmtpConnection::connect_tokio1((host, port), Some(TIMEOUT), &hello, implicit.then(tls).transpose()?, None);
-    let mut connection = connecting.await.map_err(failed("`smarthost` and `tls_config`"))?;
+    let implicit = fields.flag("force_implicit_tls")
+        || fields.text("force_implicit_tls").is_empty() && port == IMPLICIT_TLS;
+    let connecting = AsyncSmtpConnection::connect_tokio1(
+        (host, port),
+        Some(TIMEOUT),
+        &hello,
+        implicit.then(tls).transpose()?,
+        None,
+    );
+    let mut connection = connecting
+        .await
+        .map_err(failed("`smarthost` and `tls_config`"))?;
     if fields.flag("require_tls") && !implicit {
-        connection.starttls(tls()?, &hello).await.map_err(failed("`require_tls` and `tls_config`"))?;
+        connection
+            .starttls(tls()?, &hello)
+            .await
+            .map_err(failed("`require_tls` and `tls_config`"))?;
     }
     if !fields.text("auth_username").is_empty() {
         if !connection.is_encrypted() && !matches!(host, "localhost" | "127.0.0.1" | "::1") {
-            return Err(Failure::lasting("the password would travel unencrypted: set `require_tls: true`".into()));
+            return Err(Failure::lasting(
+                "the password would travel unencrypted: set `require_tls: true`".into(),
+            ));
         }
-        let credentials = Credentials::new(fields.text("auth_username").into(), fields.text("auth_password").into());
+        let credentials = Credentials::new(
+            fields.text("auth_username").into(),
+            fields.text("auth_password").into(),
+        );
         connection
             .auth(DEFAULT_MECHANISMS, &credentials)
             .await
@@ -129,7 +201,10 @@ async fn connect(fields: &Fields, options: &TlsOptions) -> Result<AsyncSmtpConne
 }
 
 fn tls(host: &str, options: &TlsOptions) -> Result<TlsParameters, Failure> {
-    let (Files { ca, cert, key }, wrong) = (Files::read(options).map_err(Failure::passing)?, failed("`tls_config`"));
+    let (Files { ca, cert, key }, wrong) = (
+        Files::read(options).map_err(Failure::passing)?,
+        failed("`tls_config`"),
+    );
     let mut tls = TlsParameters::builder(options.server_name.as_deref().unwrap_or(host).into())
         .dangerous_accept_invalid_certs(options.insecure_skip_verify)
         .dangerous_accept_invalid_hostnames(options.insecure_skip_verify);

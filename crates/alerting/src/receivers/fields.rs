@@ -13,8 +13,8 @@ use super::{Kind, is_on, text};
 use crate::Notification;
 use crate::message::Markup;
 
-/// The maximum number of visible characters in the built-in message text. Escaping may double the length, and Discord
-/// accepts at most 4,096 characters.
+/// The maximum number of visible characters in the built-in message text. Escaping may double the
+/// length, and Discord accepts at most 4,096 characters.
 const TEXT_BUDGET: usize = 2000;
 
 /// The named templates that Alertmanager files call or redefine, with their output here.
@@ -24,14 +24,20 @@ const NAMED: [(&str, &str); 7] = [
 {{ if .Link }}<p><a href="{{ .Link }}">{{ .Link }}</a></p>{{ end }}"#,
         "email.default.html",
     ),
-    ("Bonghwa", "__alertmanager slack.default.username pagerduty.default.client"),
+    (
+        "Bonghwa",
+        "__alertmanager slack.default.username pagerduty.default.client",
+    ),
     ("{{ .Subject }}", "__subject"),
     (
         r#"{{ template "__subject" . }}"#,
         "slack.default.title slack.default.fallback pagerduty.default.description opsgenie.default.message \
          discord.default.title msteamsv2.default.title email.default.subject",
     ),
-    ("{{ .Link }}", "__alertmanagerURL slack.default.titlelink pagerduty.default.clientURL opsgenie.default.source"),
+    (
+        "{{ .Link }}",
+        "__alertmanagerURL slack.default.titlelink pagerduty.default.clientURL opsgenie.default.source",
+    ),
     (
         "{{ .Text | safeHtml }}",
         "slack.default.text opsgenie.default.description discord.default.message msteamsv2.default.text \
@@ -45,9 +51,12 @@ const NAMED: [(&str, &str); 7] = [
 
 pub(crate) fn default_templates() -> Result<Template, String> {
     let define = |(body, names): (&'static str, &'static str)| {
-        names.split(' ').map(move |name| format!("{{{{ define {name:?} }}}}{body}{{{{ end }}}}"))
+        names
+            .split(' ')
+            .map(move |name| format!("{{{{ define {name:?} }}}}{body}{{{{ end }}}}"))
     };
-    Template::parse(&NAMED.into_iter().flat_map(define).collect::<String>()).map_err(|error| error.to_string())
+    Template::parse(&NAMED.into_iter().flat_map(define).collect::<String>())
+        .map_err(|error| error.to_string())
 }
 
 pub(super) type Keys = BTreeMap<String, serde_yaml_ng::Value>;
@@ -65,8 +74,11 @@ impl Shared<'_> {
         if let Some(value) = keys.get(key) {
             return Some(read(value.clone(), key));
         }
-        let path = self.directory.join(keys.get(&format!("{key}_file"))?.as_str()?);
-        let content = file::read(&path).map_err(|error| format!("`{key}_file` is {}: {error}", path.display()));
+        let path = self
+            .directory
+            .join(keys.get(&format!("{key}_file"))?.as_str()?);
+        let content = file::read(&path)
+            .map_err(|error| format!("`{key}_file` is {}: {error}", path.display()));
         Some(content.map(|content| content.trim().into()))
     }
 }
@@ -84,13 +96,23 @@ impl Fields {
     pub fn read(kind: &'static Kind, given: Keys, shared: &Shared<'_>) -> Result<Self, String> {
         let defaults: BTreeMap<String, Value> = read(yaml(kind.defaults)?, "")?;
         if let Some(unknown) = given.keys().find(|key| !defaults.contains_key(*key)) {
-            return Err(unknown_key("", unknown, defaults.keys().map(String::as_str).chain(["http_config"])));
+            return Err(unknown_key(
+                "",
+                unknown,
+                defaults.keys().map(String::as_str).chain(["http_config"]),
+            ));
         }
         let (values, templates, secrets) = Default::default();
-        let mut fields = Fields { kind, values, templates, secrets };
+        let mut fields = Fields {
+            kind,
+            values,
+            templates,
+            secrets,
+        };
         for (key, default) in defaults.iter().filter(|(key, _)| !key.ends_with("_file")) {
-            let found =
-                shared.find(&given, key).or_else(|| shared.find(shared.global, &format!("{}{key}", kind.global)));
+            let found = shared
+                .find(&given, key)
+                .or_else(|| shared.find(shared.global, &format!("{}{key}", kind.global)));
             let value = found.transpose()?.unwrap_or_else(|| default.clone());
             if kind.required.contains(&key.as_str()) && text(&value).is_empty() {
                 return Err(format!("`{key}` is missing: add it"));
@@ -98,13 +120,16 @@ impl Fields {
             check(key, &value, default)?;
             // A password may contain `{{`, and is no template.
             if key != "auth_password" {
-                fields.compile(&value, shared.templates).map_err(|error| format!("`{key}`: {error}"))?;
+                fields
+                    .compile(&value, shared.templates)
+                    .map_err(|error| format!("`{key}`: {error}"))?;
             }
             if defaults.contains_key(&format!("{key}_file")) && key != "chat_id" {
                 let path = url::Url::parse(text(&value)).map(|url| url.path().to_owned());
-                fields
-                    .secrets
-                    .extend(Some(path.unwrap_or_else(|_| text(&value).into())).filter(|secret| secret.len() > 8));
+                fields.secrets.extend(
+                    Some(path.unwrap_or_else(|_| text(&value).into()))
+                        .filter(|secret| secret.len() > 8),
+                );
             }
             fields.values.insert(key.clone(), value);
         }
@@ -113,9 +138,15 @@ impl Fields {
 
     fn compile(&mut self, value: &Value, named: &Template) -> Result<(), gotemplate::Error> {
         match value {
-            Value::String(text) if text.contains("{{") => drop(self.templates.insert(text.clone(), named.with(text)?)),
-            Value::Array(items) => items.iter().try_for_each(|item| self.compile(item, named))?,
-            Value::Object(pairs) => pairs.values().try_for_each(|item| self.compile(item, named))?,
+            Value::String(text) if text.contains("{{") => {
+                drop(self.templates.insert(text.clone(), named.with(text)?))
+            }
+            Value::Array(items) => items
+                .iter()
+                .try_for_each(|item| self.compile(item, named))?,
+            Value::Object(pairs) => pairs
+                .values()
+                .try_for_each(|item| self.compile(item, named))?,
             _ => {}
         }
         Ok(())
@@ -132,27 +163,42 @@ impl Fields {
 
     /// Hides the secrets that an answer repeats, as the error page of a proxy does.
     pub fn redact(&self, answer: String) -> String {
-        self.secrets.iter().fold(answer, |answer, secret| answer.replace(secret, "<secret>"))
+        self.secrets
+            .iter()
+            .fold(answer, |answer, secret| answer.replace(secret, "<secret>"))
     }
 
-    /// Returns all keys, with their templates rendered. The built-in message takes the place of a template that fails.
+    /// Returns all keys, with their templates rendered. The built-in message takes the place of a
+    /// template that fails.
     pub fn render(&self, notification: &Notification, problems: &mut Vec<String>) -> Value {
         let (formatted, markup) = self.kind.formatted;
         let [plain, marked] = [Markup::PLAIN, markup].map(|markup| {
             let message = notification.message(markup, TEXT_BUDGET);
             (
-                notification.data(if self.templates.is_empty() { 0 } else { usize::MAX }, &message),
+                notification.data(
+                    if self.templates.is_empty() {
+                        0
+                    } else {
+                        usize::MAX
+                    },
+                    &message,
+                ),
                 markup.escape,
                 message,
             )
         });
         let render_key = |(key, value): (&String, &Value)| {
-            let (data, escape, message) = if formatted.contains(&key.as_str()) { &marked } else { &plain };
+            let (data, escape, message) = if formatted.contains(&key.as_str()) {
+                &marked
+            } else {
+                &plain
+            };
             let rendered = map_texts(value, &mut |template| {
-                self.render_text(template, data, *escape, notification).unwrap_or_else(|error| {
-                    problems.push(format!("the template in `{key}` failed: {error}"));
-                    message.clone()
-                })
+                self.render_text(template, data, *escape, notification)
+                    .unwrap_or_else(|error| {
+                        problems.push(format!("the template in `{key}` failed: {error}"));
+                        message.clone()
+                    })
             });
             (key.clone(), rendered)
         };
@@ -167,23 +213,41 @@ impl Fields {
         escape: fn(&str) -> String,
         about: &Notification,
     ) -> Result<String, gotemplate::Error> {
-        let Some(template) = self.templates.get(text) else { return Ok(text.to_owned()) };
+        let Some(template) = self.templates.get(text) else {
+            return Ok(text.to_owned());
+        };
         let external_url = about.site.external_url.as_str().into();
-        template.render(data, &Context { escape: Some(escape), external_url, now: about.now, ..Context::default() })
+        template.render(
+            data,
+            &Context {
+                escape: Some(escape),
+                external_url,
+                now: about.now,
+                ..Context::default()
+            },
+        )
     }
 }
 
-/// Checks that a value has the form of its default. The error does not show the value, which may be a secret.
+/// Checks that a value has the form of its default. The error does not show the value, which may be
+/// a secret.
 fn check(key: &str, value: &Value, default: &Value) -> Result<(), String> {
-    let is_address = || url::Url::parse(text(value)).is_ok_and(|url| matches!(url.scheme(), "http" | "https"));
+    let is_address =
+        || url::Url::parse(text(value)).is_ok_and(|url| matches!(url.scheme(), "http" | "https"));
     let wanted = match default {
-        Value::Array(_) if !value.as_array().is_some_and(|items| items.iter().all(|item| !item.is_array())) => {
+        Value::Array(_)
+            if !value
+                .as_array()
+                .is_some_and(|items| items.iter().all(|item| !item.is_array())) =>
+        {
             "list: begin each item with `-`"
         }
         Value::Object(_) if !value.is_object() => "section: write `name: value` below it",
         Value::String(_) if !value.is_string() => "text: put it in quotes",
         _ if flag(default).is_ok() && flag(value).is_err() => "boolean: write true or false",
-        _ if matches!(key, "url" | "api_url" | "webhook_url") && !is_address() => "web address: begin it with https://",
+        _ if matches!(key, "url" | "api_url" | "webhook_url") && !is_address() => {
+            "web address: begin it with https://"
+        }
         _ => return Ok(()),
     };
     Err(format!("`{key}` is no {wanted}"))
@@ -193,7 +257,10 @@ fn map_texts(value: &Value, map: &mut dyn FnMut(&str) -> String) -> Value {
     match value {
         Value::String(text) => map(text).into(),
         Value::Array(items) => items.iter().map(|item| map_texts(item, map)).collect(),
-        Value::Object(pairs) => pairs.iter().map(|(name, item)| (name.clone(), map_texts(item, map))).collect(),
+        Value::Object(pairs) => pairs
+            .iter()
+            .map(|(name, item)| (name.clone(), map_texts(item, map)))
+            .collect(),
         other => other.clone(),
     }
 }

@@ -1,7 +1,7 @@
 //! Integrations: the entries of `telegram_configs`, `webhook_configs` and their like.
 //!
-//! A [`Kind`] lists the keys of one provider. `fields` reads them and renders their templates. Then `telegram`,
-//! `email` or one of the functions in `webhooks` makes the request.
+//! A [`Kind`] lists the keys of one provider. `fields` reads them and renders their templates. Then
+//! `telegram`, `email` or one of the functions in `webhooks` makes the request.
 
 mod email;
 mod fields;
@@ -42,7 +42,8 @@ pub(crate) static KINDS: [Kind; 8] = [
 /// Describes one notification provider, such as Telegram.
 pub(crate) struct Kind {
     pub name: &'static str,
-    /// The provider's keys and their defaults, in YAML. A key that has a sibling `KEY_file` may be read from a file.
+    /// The provider's keys and their defaults, in YAML. A key that has a sibling `KEY_file` may be
+    /// read from a file.
     defaults: &'static str,
     /// Keys that need a value.
     required: &'static [&'static str],
@@ -101,11 +102,17 @@ pub struct Failure {
 
 impl Failure {
     fn passing(message: String) -> Self {
-        Failure { message, retry: true }
+        Failure {
+            message,
+            retry: true,
+        }
     }
 
     fn lasting(message: String) -> Self {
-        Failure { message, retry: false }
+        Failure {
+            message,
+            retry: false,
+        }
     }
 
     fn of_status(status: u16, answer: &str) -> Self {
@@ -124,13 +131,18 @@ impl Integration {
         shared: &Shared<'_>,
     ) -> Result<Self, String> {
         let mut keys: fields::Keys = read(value, "")?;
-        let mut section = |own: &str, global: &str| keys.remove(own).or(shared.global.get(global).cloned());
+        let mut section =
+            |own: &str, global: &str| keys.remove(own).or(shared.global.get(global).cloned());
         let (path, mut http) = match kind.transport {
             Transport::Email => {
-                let tls = section("tls_config", "smtp_tls_config").map(|tls| ("tls_config".into(), tls));
+                let tls =
+                    section("tls_config", "smtp_tls_config").map(|tls| ("tls_config".into(), tls));
                 ("", serde_yaml_ng::Value::Mapping(tls.into_iter().collect()))
             }
-            _ => ("http_config", section("http_config", "http_config").unwrap_or_default()),
+            _ => (
+                "http_config",
+                section("http_config", "http_config").unwrap_or_default(),
+            ),
         };
         read::<HttpOptions>(http.clone(), path)?;
         let options = HttpOptions::take(&mut http, path, shared.directory)?;
@@ -141,7 +153,14 @@ impl Integration {
             Transport::Email => email::check(&fields)?,
             Transport::Json(_) => {}
         }
-        Ok(Integration { name, send_resolved: fields.flag("send_resolved"), kind, fields, client, tls })
+        Ok(Integration {
+            name,
+            send_resolved: fields.flag("send_resolved"),
+            kind,
+            fields,
+            client,
+            tls,
+        })
     }
 
     /// Returns the name of the integration's provider.
@@ -149,7 +168,8 @@ impl Integration {
         self.kind.name
     }
 
-    /// Returns the integration's chat, if it has one. All integrations of one chat share a [`Pace`].
+    /// Returns the integration's chat, if it has one. All integrations of one chat share a
+    /// [`Pace`].
     pub fn chat(&self) -> Option<&str> {
         matches!(self.kind.transport, Transport::Telegram).then(|| self.fields.text("chat_id"))
     }
@@ -163,39 +183,71 @@ impl Integration {
     ) -> Result<Receipt, Failure> {
         let mut receipt = Receipt::default();
         let answer = match self.kind.transport {
-            Transport::Telegram => telegram::send(self, notification, first, pace, &mut receipt).await,
+            Transport::Telegram => {
+                telegram::send(self, notification, first, pace, &mut receipt).await
+            }
             Transport::Email => {
-                email::send(&self.fields, &self.tls, &self.fields.render(notification, &mut receipt.problems)).await
+                email::send(
+                    &self.fields,
+                    &self.tls,
+                    &self.fields.render(notification, &mut receipt.problems),
+                )
+                .await
             }
             Transport::Json(request) => {
-                let post = request(self.fields.render(notification, &mut receipt.problems), notification);
+                let post = request(
+                    self.fields.render(notification, &mut receipt.problems),
+                    notification,
+                );
                 self.post(post, pace).await.and_then(webhooks::accepted)
             }
         };
-        Ok(Receipt { answer: pace.after(answer)?, ..receipt })
+        Ok(Receipt {
+            answer: pace.after(answer)?,
+            ..receipt
+        })
     }
 
     /// Edits a message that was sent earlier. An edit causes no notification sound.
-    pub async fn edit(&self, notification: &Notification, message: Posted, pace: &mut Pace) -> Result<(), Failure> {
+    pub async fn edit(
+        &self,
+        notification: &Notification,
+        message: Posted,
+        pace: &mut Pace,
+    ) -> Result<(), Failure> {
         let edited = telegram::edit(self, notification, message, pace).await;
         pace.after(edited)
     }
 
     /// Sends the request, and returns the response's status and body.
     async fn post(&self, post: Post, pace: &mut Pace) -> Result<(u16, String), Failure> {
-        let timeout =
-            bonghwa_promconfig::Span::parse(self.fields.text("timeout")).ok().filter(|span| !span.0.is_zero());
-        let request = self.client.request(http::Method::POST, &post.url).await.map_err(Failure::passing)?;
-        let mut request = request.timeout(timeout.map_or(TIMEOUT, |span| span.0)).json(&post.body);
+        let timeout = bonghwa_promconfig::Span::parse(self.fields.text("timeout"))
+            .ok()
+            .filter(|span| !span.0.is_zero());
+        let request = self
+            .client
+            .request(http::Method::POST, &post.url)
+            .await
+            .map_err(Failure::passing)?;
+        let mut request = request
+            .timeout(timeout.map_or(TIMEOUT, |span| span.0))
+            .json(&post.body);
         if let Some(authorization) = post.authorization {
             request = request.header(http::header::AUTHORIZATION, authorization);
         }
         // The URL often is the secret.
-        let answer = request.send().await.map_err(|error| Failure::passing(describe(&error.without_url())))?;
-        let retry_after = answer.headers().get(http::header::RETRY_AFTER).and_then(|v| v.to_str().ok()?.parse().ok());
+        let answer = request
+            .send()
+            .await
+            .map_err(|error| Failure::passing(describe(&error.without_url())))?;
+        let retry_after = answer
+            .headers()
+            .get(http::header::RETRY_AFTER)
+            .and_then(|v| v.to_str().ok()?.parse().ok());
         pace.pause(retry_after.unwrap_or(0));
         let status = answer.status().as_u16();
-        let body = String::from_utf8_lossy(&read_all(answer, 1 << 20).await.unwrap_or_default()).into_owned();
+        let body = String::from_utf8_lossy(&read_all(answer, 1 << 20).await.unwrap_or_default())
+            .into_owned();
         Ok((status, self.fields.redact(body)))
     }
 }

@@ -1,5 +1,5 @@
-//! Limits the request rate per destination. It combines a token bucket, the delay that the provider asks for, and a
-//! backoff after failures.
+//! Limits the request rate per destination. It combines a token bucket, the delay that the provider
+//! asks for, and a backoff after failures.
 
 use std::time::Duration;
 
@@ -7,16 +7,16 @@ use serde::{Deserialize, Serialize};
 
 use super::Failure;
 
-/// Telegram takes about one message a second in a chat, and 20 a minute in a group. A bucket of 5 tokens that gets one
-/// more every 4 s stays within that in every minute.
+/// Telegram takes about one message a second in a chat, and 20 a minute in a group. A bucket of 5
+/// tokens that gets one more every 4 s stays within that in every minute.
 const SPACING: i64 = 1000;
 const BURST: i64 = 5;
 const REFILL: i64 = 4000;
 /// The longest pause after failures, in seconds.
 const MAX_BACKOFF: u32 = 30;
 
-/// The rate limiter of one destination. The ruler stores it, so that it survives a restart. Times are Unix
-/// milliseconds.
+/// The rate limiter of one destination. The ruler stores it, so that it survives a restart. Times
+/// are Unix milliseconds.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Pace {
@@ -46,7 +46,10 @@ impl Pace {
 
     /// Waits until a request may be sent.
     pub(super) async fn wait(&self) {
-        bonghwa_seam::sleep(Duration::from_millis((self.ready_at() - now()).max(0) as u64)).await;
+        bonghwa_seam::sleep(Duration::from_millis(
+            (self.ready_at() - now()).max(0) as u64
+        ))
+        .await;
     }
 
     /// Counts a request to a chat.
@@ -58,7 +61,9 @@ impl Pace {
     }
 
     pub(super) fn pause(&mut self, seconds: u32) {
-        self.paused_until = self.paused_until.max(now() + i64::from(seconds.min(86_400)) * 1000);
+        self.paused_until = self
+            .paused_until
+            .max(now() + i64::from(seconds.min(86_400)) * 1000);
     }
 
     /// Backs off after a temporary failure of the provider.

@@ -35,19 +35,30 @@ pub struct Posted {
 
 pub(super) fn check(fields: &Fields) -> Result<(), String> {
     let (token, chat) = (fields.text("bot_token"), fields.text("chat_id"));
-    if !token.chars().all(|c| c.is_ascii_alphanumeric() || ":_-".contains(c)) {
-        return Err("`bot_token` has other characters than a token: give only the token from @BotFather".into());
+    if !token
+        .chars()
+        .all(|c| c.is_ascii_alphanumeric() || ":_-".contains(c))
+    {
+        return Err(
+            "`bot_token` has other characters than a token: give only the token from @BotFather"
+                .into(),
+        );
     }
     if chat.parse::<i64>().is_err() && !chat.starts_with('@') {
-        return Err(format!("`chat_id` is {chat:?}: give the chat's number, such as -1001234567890, or @channel"));
+        return Err(format!(
+            "`chat_id` is {chat:?}: give the chat's number, such as -1001234567890, or @channel"
+        ));
     }
     match fields.text("parse_mode") {
         "" | "HTML" | "Markdown" | "MarkdownV2" => Ok(()),
-        other => Err(format!("`parse_mode` is {other:?}: write HTML, MarkdownV2, Markdown or ''")),
+        other => Err(format!(
+            "`parse_mode` is {other:?}: write HTML, MarkdownV2, Markdown or ''"
+        )),
     }
 }
 
-/// Sends a message, as a reply to the group's first one. If all alerts have ended, it also edits that first message.
+/// Sends a message, as a reply to the group's first one. If all alerts have ended, it also edits
+/// that first message.
 pub(super) async fn send(
     to: &Integration,
     notification: &Notification,
@@ -68,20 +79,33 @@ pub(super) async fn send(
         options["message_thread_id"] = thread.into();
     }
     if let Some(first) = first {
-        options["reply_parameters"] = json!({ "message_id": first.id, "allow_sending_without_reply": true });
+        options["reply_parameters"] =
+            json!({ "message_id": first.id, "allow_sending_without_reply": true });
     }
     let content = content(to, notification, &mut receipt.problems);
     let (mut status, mut answer) = call(to, "sendMessage", [&content, &options], pace).await?;
     if status == 400 && !text(&answer["description"]).contains("chat") {
         // The markup or a button's address is wrong. Plain text always works.
-        receipt.problems.push(format!("it was sent as plain text, because Telegram says {}", answer["description"]));
+        receipt.problems.push(format!(
+            "it was sent as plain text, because Telegram says {}",
+            answer["description"]
+        ));
         let plain = json!({ "text": notification.message(Markup::PLAIN, BUDGET) });
         (status, answer) = call(to, "sendMessage", [&plain, &options], pace).await?;
     }
     let sent = &answer["result"];
-    let Some(id) = sent["message_id"].as_i64() else { return Err(refusal(to, status, &answer)) };
-    let (chat, id) = first.map_or((sent["chat"]["id"].as_i64().unwrap_or(0), id), |first| (first.chat, first.id));
-    let evidence = Notification::evidence(notification.alerts.iter().filter(|alert| alert.ends_at.is_none()));
+    let Some(id) = sent["message_id"].as_i64() else {
+        return Err(refusal(to, status, &answer));
+    };
+    let (chat, id) = first.map_or((sent["chat"]["id"].as_i64().unwrap_or(0), id), |first| {
+        (first.chat, first.id)
+    });
+    let evidence = Notification::evidence(
+        notification
+            .alerts
+            .iter()
+            .filter(|alert| alert.ends_at.is_none()),
+    );
     receipt.posted = Some(Posted { chat, id, evidence });
     Ok(answer.to_string())
 }
@@ -95,7 +119,13 @@ pub(super) async fn edit(
 ) -> Result<(), Failure> {
     if is_in_chat(message, to, pace) {
         let content = content(to, notification, &mut Vec::new());
-        call(to, "editMessageText", [&content, &json!({ "message_id": message.id })], pace).await?;
+        call(
+            to,
+            "editMessageText",
+            [&content, &json!({ "message_id": message.id })],
+            pace,
+        )
+        .await?;
     }
     Ok(())
 }
@@ -105,29 +135,56 @@ fn chat_number(to: &Integration, pace: &Pace) -> Option<i64> {
     pace.migrated_to.or(to.fields.text("chat_id").parse().ok())
 }
 
-/// Message ids are unique only within a chat. After the chat changes, the same id means another message.
+/// Message ids are unique only within a chat. After the chat changes, the same id means another
+/// message.
 fn is_in_chat(message: Posted, to: &Integration, pace: &Pace) -> bool {
     chat_number(to, pace).is_none_or(|chat| chat == message.chat)
 }
 
-/// Calls a Bot API method within the chat's rate limit. A response that asks for a retry is an error.
-async fn call(to: &Integration, method: &str, parts: [&Value; 2], pace: &mut Pace) -> Result<(u16, Value), Failure> {
-    let mut body: Value = parts.into_iter().filter_map(Value::as_object).flat_map(Clone::clone).collect();
+/// Calls a Bot API method within the chat's rate limit. A response that asks for a retry is an
+/// error.
+async fn call(
+    to: &Integration,
+    method: &str,
+    parts: [&Value; 2],
+    pace: &mut Pace,
+) -> Result<(u16, Value), Failure> {
+    let mut body: Value = parts
+        .into_iter()
+        .filter_map(Value::as_object)
+        .flat_map(Clone::clone)
+        .collect();
     let chat = chat_number(to, pace);
     body["chat_id"] = chat.map_or(to.fields.text("chat_id").into(), Value::from);
     body["link_preview_options"] = json!({ "is_disabled": true });
-    let url =
-        format!("{}/bot{}/{method}", to.fields.text("api_url").trim_end_matches('/'), to.fields.text("bot_token"));
+    let url = format!(
+        "{}/bot{}/{method}",
+        to.fields.text("api_url").trim_end_matches('/'),
+        to.fields.text("bot_token")
+    );
     pace.wait().await;
-    let (status, answer) = to.post(Post { url, authorization: None, body }, pace).await?;
+    let (status, answer) = to
+        .post(
+            Post {
+                url,
+                authorization: None,
+                body,
+            },
+            pace,
+        )
+        .await?;
     pace.spend(chat.is_none_or(|chat| chat < 0));
     let answer = serde_json::from_str(&answer).unwrap_or_else(|_| json!({ "description": answer }));
     pace.pause(answer["parameters"]["retry_after"].as_u64().unwrap_or(0) as u32);
     if let Some(moved) = answer["parameters"]["migrate_to_chat_id"].as_i64() {
         pace.migrated_to = Some(moved);
-        return Err(Failure::passing(format!("the group became a supergroup: change `chat_id` to {moved}")));
+        return Err(Failure::passing(format!(
+            "the group became a supergroup: change `chat_id` to {moved}"
+        )));
     }
-    Some(refusal(to, status, &answer)).filter(|failure| failure.retry).map_or(Ok((status, answer)), Err)
+    Some(refusal(to, status, &answer))
+        .filter(|failure| failure.retry)
+        .map_or(Ok((status, answer)), Err)
 }
 
 fn refusal(to: &Integration, status: u16, answer: &Value) -> Failure {
@@ -135,7 +192,10 @@ fn refusal(to: &Integration, status: u16, answer: &Value) -> Failure {
     failure.message += &match status {
         401 | 404 => ": check `bot_token` against the token from @BotFather".into(),
         400 | 403 => {
-            format!(": check `chat_id` {}, add the bot to that chat, and let it post", to.fields.text("chat_id"))
+            format!(
+                ": check `chat_id` {}, add the bot to that chat, and let it post",
+                to.fields.text("chat_id")
+            )
         }
         _ => String::new(),
     };
@@ -151,7 +211,9 @@ fn content(to: &Integration, notification: &Notification, problems: &mut Vec<Str
     let mut content = match (configured, to.fields.text("parse_mode")) {
         (Some(text), "") => json!({ "text": text }),
         (Some(text), mode) => json!({ "text": text, "parse_mode": mode }),
-        (None, _) => json!({ "text": notification.message(Markup::HTML, BUDGET), "parse_mode": "HTML" }),
+        (None, _) => {
+            json!({ "text": notification.message(Markup::HTML, BUDGET), "parse_mode": "HTML" })
+        }
     };
     let buttons = buttons(notification);
     if !buttons.is_empty() {
@@ -160,9 +222,12 @@ fn content(to: &Integration, notification: &Notification, problems: &mut Vec<Str
     content
 }
 
-/// Renders the configured message with as many alerts as fit. Returns `None` if it is empty, or if a single alert is
-/// too long.
-fn from_template(fields: &Fields, notification: &Notification) -> Result<Option<String>, bonghwa_gotemplate::Error> {
+/// Renders the configured message with as many alerts as fit. Returns `None` if it is empty, or if
+/// a single alert is too long.
+fn from_template(
+    fields: &Fields,
+    notification: &Notification,
+) -> Result<Option<String>, bonghwa_gotemplate::Error> {
     let template = fields.text("message");
     let escape: fn(&str) -> String = match fields.text("parse_mode") {
         "HTML" => Markup::HTML.escape,
@@ -171,12 +236,26 @@ fn from_template(fields: &Fields, notification: &Notification) -> Result<Option<
         _ => str::to_owned,
     };
     let built_in = escape(&notification.message(Markup::PLAIN, BUDGET));
-    let mut count = if template.is_empty() { 0 } else { notification.alerts.len() };
+    let mut count = if template.is_empty() {
+        0
+    } else {
+        notification.alerts.len()
+    };
     while count > 0 {
-        let rest = notification.rest(count).map(|rest| format!("\n{}", escape(&rest))).unwrap_or_default();
-        match fields.render_text(template, &notification.data(count, &built_in), escape, notification) {
+        let rest = notification
+            .rest(count)
+            .map(|rest| format!("\n{}", escape(&rest)))
+            .unwrap_or_default();
+        match fields.render_text(
+            template,
+            &notification.data(count, &built_in),
+            escape,
+            notification,
+        ) {
             Ok(text) if text.trim().is_empty() => break,
-            Ok(text) if length(&text) + length(&rest) <= MAX_LENGTH => return Ok(Some(text + &rest)),
+            Ok(text) if length(&text) + length(&rest) <= MAX_LENGTH => {
+                return Ok(Some(text + &rest));
+            }
             // Very many alerts may have used up the template's budget.
             Err(error) if count <= 100 => return Err(error),
             _ => count = (count * 3 / 4).min(100),
@@ -186,12 +265,27 @@ fn from_template(fields: &Fields, notification: &Notification) -> Result<Option<
 }
 
 fn buttons(notification: &Notification) -> Vec<Value> {
-    let Some(alert) = notification.alerts.first() else { return Vec::new() };
-    let (locale, page, fires) = (notification.site.locale, notification.site.page(alert), alert.ends_at.is_none());
+    let Some(alert) = notification.alerts.first() else {
+        return Vec::new();
+    };
+    let (locale, page, fires) = (
+        notification.site.locale,
+        notification.site.page(alert),
+        alert.ends_at.is_none(),
+    );
     let links = [
         (locale.pick("Investigate", "살펴보기"), page.clone()),
-        (locale.pick("Runbook", "런북"), alert.runbook().filter(|_| fires).map(String::from)),
-        (locale.pick("Silence", "알림 끄기"), page.filter(|_| fires).map(|page| page + "/silence")),
+        (
+            locale.pick("Runbook", "런북"),
+            alert.runbook().filter(|_| fires).map(String::from),
+        ),
+        (
+            locale.pick("Silence", "알림 끄기"),
+            page.filter(|_| fires).map(|page| page + "/silence"),
+        ),
     ];
-    links.into_iter().filter_map(|(text, url)| Some(json!({ "text": text, "url": url? }))).collect()
+    links
+        .into_iter()
+        .filter_map(|(text, url)| Some(json!({ "text": text, "url": url? })))
+        .collect()
 }

@@ -1,4 +1,5 @@
-//! The providers that take one POST of JSON. Each function gets the rendered keys of its integration.
+//! The providers that take one POST of JSON. Each function gets the rendered keys of its
+//! integration.
 
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -14,8 +15,14 @@ pub(super) const WEBHOOK: Kind = Kind {
     global: "webhook_",
     formatted: (&[], Markup::PLAIN),
     transport: Transport::Json(|keys, notification| {
-        let max_alerts = text(&keys["max_alerts"]).parse().ok().filter(|most| *most > 0);
-        post(&keys["url"], notification.webhook(max_alerts.unwrap_or(usize::MAX)))
+        let max_alerts = text(&keys["max_alerts"])
+            .parse()
+            .ok()
+            .filter(|most| *most > 0);
+        post(
+            &keys["url"],
+            notification.webhook(max_alerts.unwrap_or(usize::MAX)),
+        )
     }),
 };
 
@@ -29,23 +36,33 @@ pub(super) const SLACK: Kind = Kind {
         mrkdwn_in: [fallback, pretext, text], timeout: '' }"#,
     required: &["api_url"],
     global: "slack_",
-    formatted: (&["title", "text", "fallback", "pretext", "footer", "fields"], Markup::SLACK),
+    formatted: (
+        &["title", "text", "fallback", "pretext", "footer", "fields"],
+        Markup::SLACK,
+    ),
     transport: Transport::Json(slack),
 };
 
 fn slack(mut keys: Value, notification: &Notification) -> Post {
     let short = keys["short_fields"].clone();
-    for field in keys["fields"].as_array_mut().into_iter().flatten().filter(|field| field.is_object()) {
+    for field in keys["fields"]
+        .as_array_mut()
+        .into_iter()
+        .flatten()
+        .filter(|field| field.is_object())
+    {
         field["short"] = is_on(field.get("short").unwrap_or(&short)).into();
     }
     let attachment = json!({
         "title": clip(text(&keys["title"]), 1024),
         "color": if notification.firing() > 0 { "danger" } else { "good" },
     });
-    let parts =
-        "title_link text fallback color pretext footer callback_id image_url thumb_url fields actions mrkdwn_in";
+    let parts = "title_link text fallback color pretext footer callback_id image_url thumb_url fields actions mrkdwn_in";
     let message = json!({ "attachments": [with(attachment, &keys, parts)], "link_names": is_on(&keys["link_names"]) });
-    post(&keys["api_url"], with(message, &keys, "channel username icon_emoji icon_url"))
+    post(
+        &keys["api_url"],
+        with(message, &keys, "channel username icon_emoji icon_url"),
+    )
 }
 
 pub(super) const PAGERDUTY: Kind = Kind {
@@ -75,7 +92,10 @@ fn pagerduty(keys: Value, notification: &Notification) -> Post {
         "dedup_key": incident(notification),
         "payload": with(payload, &keys, "source severity class component group"),
     });
-    post(&keys["url"], with(event, &keys, "routing_key client client_url images links"))
+    post(
+        &keys["url"],
+        with(event, &keys, "routing_key client client_url images links"),
+    )
 }
 
 pub(super) const OPSGENIE: Kind = Kind {
@@ -91,22 +111,44 @@ pub(super) const OPSGENIE: Kind = Kind {
 };
 
 fn opsgenie(mut keys: Value, notification: &Notification) -> Post {
-    let (url, alias) = (format!("{}/v2/alerts", text(&keys["api_url"]).trim_end_matches('/')), incident(notification));
+    let (url, alias) = (
+        format!("{}/v2/alerts", text(&keys["api_url"]).trim_end_matches('/')),
+        incident(notification),
+    );
     let authorization = Some(format!("GenieKey {}", text(&keys["api_key"])));
     if notification.firing() == 0 {
         let url = format!("{url}/{alias}/close?identifierType=alias");
-        return Post { url, authorization, body: with(json!({}), &keys, "source") };
+        return Post {
+            url,
+            authorization,
+            body: with(json!({}), &keys, "source"),
+        };
     }
     let mut details = notification.common(|alert| &alert.labels);
-    details.extend(keys["details"].as_object().into_iter().flatten().map(|(name, v)| (name.clone(), text(v).into())));
+    details.extend(
+        keys["details"]
+            .as_object()
+            .into_iter()
+            .flatten()
+            .map(|(name, v)| (name.clone(), text(v).into())),
+    );
     for list in ["tags", "actions"] {
-        keys[list] = text(&keys[list]).trim().split(',').filter(|item| !item.is_empty()).collect();
+        keys[list] = text(&keys[list])
+            .trim()
+            .split(',')
+            .filter(|item| !item.is_empty())
+            .collect();
     }
-    let alert = json!({ "alias": alias, "message": clip(text(&keys["message"]), 130), "details": details });
+    let alert =
+        json!({ "alias": alias, "message": clip(text(&keys["message"]), 130), "details": details });
     Post {
         url,
         authorization,
-        body: with(alert, &keys, "description source responders tags note priority entity actions"),
+        body: with(
+            alert,
+            &keys,
+            "description source responders tags note priority entity actions",
+        ),
     }
 }
 
@@ -121,7 +163,11 @@ pub(super) const TEAMS: Kind = Kind {
 };
 
 fn teams(keys: Value, notification: &Notification) -> Post {
-    let color = if notification.firing() > 0 { "Attention" } else { "Good" };
+    let color = if notification.firing() > 0 {
+        "Attention"
+    } else {
+        "Good"
+    };
     let card = json!({
         "$schema": "http://adaptivecards.io/schemas/adaptive-card.json",
         "type": "AdaptiveCard",
@@ -131,9 +177,11 @@ fn teams(keys: Value, notification: &Notification) -> Post {
             { "type": "TextBlock", "text": keys["text"], "wrap": true },
         ],
     });
-    let attachment =
-        json!({ "contentType": "application/vnd.microsoft.card.adaptive", "contentUrl": null, "content": card });
-    post(&keys["webhook_url"], json!({ "type": "message", "attachments": [attachment] }))
+    let attachment = json!({ "contentType": "application/vnd.microsoft.card.adaptive", "contentUrl": null, "content": card });
+    post(
+        &keys["webhook_url"],
+        json!({ "type": "message", "attachments": [attachment] }),
+    )
 }
 
 pub(super) const DISCORD: Kind = Kind {
@@ -153,10 +201,14 @@ fn discord(keys: Value, notification: &Notification) -> Post {
         "color": if notification.firing() > 0 { 0x99_2d22 } else { 0x2e_cc71 },
     });
     let message = json!({ "content": clip(text(&keys["content"]), 2000), "embeds": [embed] });
-    post(&keys["webhook_url"], with(message, &keys, "username avatar_url"))
+    post(
+        &keys["webhook_url"],
+        with(message, &keys, "username avatar_url"),
+    )
 }
 
-/// Returns the response if it reports success. Slack's Web API refuses with status 200 and `"ok": false`.
+/// Returns the response if it reports success. Slack's Web API refuses with status 200 and
+/// `"ok": false`.
 pub(super) fn accepted((status, answer): (u16, String)) -> Result<String, Failure> {
     let refused = serde_json::from_str::<Value>(&answer).is_ok_and(|answer| answer["ok"] == false);
     match status {
@@ -166,19 +218,29 @@ pub(super) fn accepted((status, answer): (u16, String)) -> Result<String, Failur
 }
 
 fn post(url: &Value, body: Value) -> Post {
-    Post { url: text(url).into(), authorization: None, body }
+    Post {
+        url: text(url).into(),
+        authorization: None,
+        body,
+    }
 }
 
 /// Adds the named keys to an object, unless they are empty.
 fn with(mut object: Value, keys: &Value, names: &str) -> Value {
-    for name in names.split(' ').filter(|name| keys[name] != "" && keys[name] != json!([])) {
+    for name in names
+        .split(' ')
+        .filter(|name| keys[name] != "" && keys[name] != json!([]))
+    {
         object[name] = keys[name].clone();
     }
     object
 }
 
-/// Returns the id of a group's incident. For the default tenant it is Alertmanager's, so that open incidents carry
-/// over.
+/// Returns the id of a group's incident. For the default tenant it is Alertmanager's, so that open
+/// incidents carry over.
 fn incident(notification: &Notification) -> String {
-    hex::encode(Sha256::digest(format!("{}{}", notification.tenant, notification.group_key)))
+    hex::encode(Sha256::digest(format!(
+        "{}{}",
+        notification.tenant, notification.group_key
+    )))
 }

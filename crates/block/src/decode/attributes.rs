@@ -34,16 +34,27 @@ impl<'a> AttributeCells<'a> {
     pub fn new(cells: Cells<'a>, owner: Owner) -> Result<Self, BlockError> {
         let mut columns = Vec::new();
         for promoted in cells.layout.of(owner) {
-            let Some(array) = cells.at(promoted.index) else { continue };
+            let Some(array) = cells.at(promoted.index) else {
+                continue;
+            };
             let column = match promoted.value_type {
-                ValueType::String | ValueType::Variant => array.as_string_opt::<i32>().map(Column::Str),
+                ValueType::String | ValueType::Variant => {
+                    array.as_string_opt::<i32>().map(Column::Str)
+                }
                 ValueType::Int64 => array.as_primitive_opt::<Int64Type>().map(Column::Int),
                 ValueType::Float64 => array.as_primitive_opt::<Float64Type>().map(Column::Double),
                 ValueType::Boolean => array.as_boolean_opt().map(Column::Bool),
             };
-            columns.push((&*promoted.key, column.ok_or_else(|| missing(&promoted.key))?));
+            columns.push((
+                &*promoted.key,
+                column.ok_or_else(|| missing(&promoted.key))?,
+            ));
         }
-        Ok(AttributeCells { ids: vec![None; columns.len()], columns, rest: cells.texts(owner.rest())? })
+        Ok(AttributeCells {
+            ids: vec![None; columns.len()],
+            columns,
+            rest: cells.texts(owner.rest())?,
+        })
     }
 
     /// Returns the JSON text of the attributes that have no column.
@@ -54,7 +65,9 @@ impl<'a> AttributeCells<'a> {
     /// Appends a row's attributes to the output. The caller must end the row.
     pub fn push(&mut self, row: usize, common: &mut Common, attributes: &mut Attributes) {
         for ((key, column), id) in self.columns.iter().zip(&mut self.ids) {
-            let Some((kind, bits)) = column.get(row, common) else { continue };
+            let Some((kind, bits)) = column.get(row, common) else {
+                continue;
+            };
             let id = *id.get_or_insert_with(|| common.keys.id(key));
             attributes.push(id, kind, bits);
         }
@@ -66,8 +79,12 @@ impl<'a> AttributeCells<'a> {
 
     /// Returns the attributes of a row as owned values.
     pub fn values(&self, row: usize) -> Vec<(String, Value)> {
-        let own = self.columns.iter().filter_map(|(key, column)| Some(((*key).to_owned(), column.value(row)?)));
-        let rest = entries(self.rest(row)).map(|(key, value)| (unquote(key).into_owned(), nested::parse(value)));
+        let own = self
+            .columns
+            .iter()
+            .filter_map(|(key, column)| Some(((*key).to_owned(), column.value(row)?)));
+        let rest = entries(self.rest(row))
+            .map(|(key, value)| (unquote(key).into_owned(), nested::parse(value)));
         own.chain(rest).collect()
     }
 }
@@ -76,10 +93,16 @@ impl Column<'_> {
     #[inline]
     fn get(&self, row: usize, common: &mut Common) -> Option<(Kind, u64)> {
         match self {
-            Column::Str(v) => v.is_valid(row).then(|| (Kind::Str, common.arena.push(v.value(row).as_bytes()).0)),
+            Column::Str(v) => v
+                .is_valid(row)
+                .then(|| (Kind::Str, common.arena.push(v.value(row).as_bytes()).0)),
             Column::Int(v) => v.is_valid(row).then(|| (Kind::Int, v.value(row) as u64)),
-            Column::Double(v) => v.is_valid(row).then(|| (Kind::Double, v.value(row).to_bits())),
-            Column::Bool(v) => v.is_valid(row).then(|| (Kind::Bool, u64::from(v.value(row)))),
+            Column::Double(v) => v
+                .is_valid(row)
+                .then(|| (Kind::Double, v.value(row).to_bits())),
+            Column::Bool(v) => v
+                .is_valid(row)
+                .then(|| (Kind::Bool, u64::from(v.value(row)))),
         }
     }
 
@@ -107,7 +130,9 @@ impl Column<'_> {
                 out.push(2);
                 out.extend_from_slice(&v.value(row).to_bits().to_le_bytes());
             }
-            Column::Bool(v) if v.is_valid(row) => out.extend_from_slice(&[3, u8::from(v.value(row))]),
+            Column::Bool(v) if v.is_valid(row) => {
+                out.extend_from_slice(&[3, u8::from(v.value(row))])
+            }
             _ => out.push(0xff),
         }
     }
@@ -134,9 +159,12 @@ fn rest_value(text: &str, common: &mut Common) -> (Kind, u64) {
     }
 }
 
-/// Decodes a single-key JSON object if it stands for a value that JSON cannot represent, such as bytes or NaN.
+/// Decodes a single-key JSON object if it stands for a value that JSON cannot represent, such as
+/// bytes or NaN.
 fn marker(text: &str) -> Option<Value> {
-    let may_be = ["{\"bytesValue\":", "{\"doubleValue\":"].iter().any(|start| text.starts_with(start));
+    let may_be = ["{\"bytesValue\":", "{\"doubleValue\":"]
+        .iter()
+        .any(|start| text.starts_with(start));
     let value = may_be.then(|| nested::parse(text))?;
     let mut back = Vec::new();
     json::write_value(&mut back, &value);

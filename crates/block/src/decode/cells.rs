@@ -3,8 +3,8 @@
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int32Type, Int64Type, TimestampNanosecondType};
 use arrow_array::{
-    Array, ArrayRef, BooleanArray, FixedSizeBinaryArray, Float64Array, Int32Array, Int64Array, ListArray, StringArray,
-    TimestampNanosecondArray,
+    Array, ArrayRef, BooleanArray, FixedSizeBinaryArray, Float64Array, Int32Array, Int64Array,
+    ListArray, StringArray, TimestampNanosecondArray,
 };
 
 use crate::BlockError;
@@ -32,7 +32,9 @@ impl<'a> Cells<'a> {
         name: &str,
         cast: impl Fn(&'a ArrayRef) -> Option<&'a T>,
     ) -> Result<Option<&'a T>, BlockError> {
-        self.array(name).map(|array| cast(array).ok_or_else(|| missing(name))).transpose()
+        self.array(name)
+            .map(|array| cast(array).ok_or_else(|| missing(name)))
+            .transpose()
     }
 
     pub fn texts(&self, name: &str) -> Result<Texts<'a>, BlockError> {
@@ -40,15 +42,21 @@ impl<'a> Cells<'a> {
     }
 
     pub fn ints(&self, name: &str) -> Result<Ints<'a>, BlockError> {
-        Ok(Ints(self.typed(name, |a| a.as_primitive_opt::<Int32Type>())?))
+        Ok(Ints(
+            self.typed(name, |a| a.as_primitive_opt::<Int32Type>())?,
+        ))
     }
 
     pub fn longs(&self, name: &str) -> Result<Longs<'a>, BlockError> {
-        Ok(Longs(self.typed(name, |a| a.as_primitive_opt::<Int64Type>())?))
+        Ok(Longs(
+            self.typed(name, |a| a.as_primitive_opt::<Int64Type>())?,
+        ))
     }
 
     pub fn times(&self, name: &str) -> Result<Times<'a>, BlockError> {
-        Ok(Times(self.typed(name, |a| a.as_primitive_opt::<TimestampNanosecondType>())?))
+        Ok(Times(self.typed(name, |a| {
+            a.as_primitive_opt::<TimestampNanosecondType>()
+        })?))
     }
 
     pub fn bools(&self, name: &str) -> Result<Option<&'a BooleanArray>, BlockError> {
@@ -85,7 +93,9 @@ pub(super) struct Ints<'a>(Option<&'a Int32Array>);
 impl Ints<'_> {
     #[inline]
     pub fn get(&self, row: usize) -> u32 {
-        self.0.filter(|a| a.is_valid(row)).map_or(0, |a| a.value(row) as u32)
+        self.0
+            .filter(|a| a.is_valid(row))
+            .map_or(0, |a| a.value(row) as u32)
     }
 }
 
@@ -95,7 +105,9 @@ pub(super) struct Longs<'a>(Option<&'a Int64Array>);
 impl Longs<'_> {
     #[inline]
     pub fn get(&self, row: usize) -> i64 {
-        self.0.filter(|a| a.is_valid(row)).map_or(0, |a| a.value(row))
+        self.0
+            .filter(|a| a.is_valid(row))
+            .map_or(0, |a| a.value(row))
     }
 }
 
@@ -105,7 +117,9 @@ pub(super) struct Times<'a>(Option<&'a TimestampNanosecondArray>);
 impl<'a> Times<'a> {
     #[inline]
     pub fn get(&self, row: usize) -> i64 {
-        self.0.filter(|a| a.is_valid(row)).map_or(0, |a| a.value(row))
+        self.0
+            .filter(|a| a.is_valid(row))
+            .map_or(0, |a| a.value(row))
     }
 
     pub fn values(&self) -> &'a [i64] {
@@ -137,8 +151,13 @@ impl<'a> List<'a> {
         })
     }
 
-    fn typed<T>(&self, cast: impl Fn(&'a ArrayRef) -> Option<&'a T>) -> Result<Option<&'a T>, BlockError> {
-        self.0.map(|list| cast(list.values()).ok_or_else(|| missing("of samples"))).transpose()
+    fn typed<T>(
+        &self,
+        cast: impl Fn(&'a ArrayRef) -> Option<&'a T>,
+    ) -> Result<Option<&'a T>, BlockError> {
+        self.0
+            .map(|list| cast(list.values()).ok_or_else(|| missing("of samples")))
+            .transpose()
     }
 
     pub fn times(&self) -> Result<Option<&'a TimestampNanosecondArray>, BlockError> {

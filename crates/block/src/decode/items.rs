@@ -1,5 +1,5 @@
-//! Reads the items (log records, spans or samples) in stored rows, and their sort keys. A row holds one log record, one
-//! span, or many samples.
+//! Reads the items (log records, spans or samples) in stored rows, and their sort keys. A row holds
+//! one log record, one span, or many samples.
 
 use bonghwa_model::Signal;
 
@@ -27,7 +27,8 @@ pub(crate) struct Items<'a> {
     second: Texts<'a>,
     ids: Ids<'a>,
     times: &'a [i64],
-    /// Metrics only: the offset of each row's samples in `times`, followed by the end of the last row.
+    /// Metrics only: the offset of each row's samples in `times`, followed by the end of the last
+    /// row.
     offsets: Option<&'a [i32]>,
 }
 
@@ -73,7 +74,10 @@ impl<'a> Items<'a> {
                 let list = layout.index("times").and_then(|index| cells.at(index));
                 let list = list.and_then(|a| arrow_array::cast::AsArray::as_list_opt::<i32>(a));
                 let list = list.ok_or_else(|| missing("times"))?;
-                let times = cells.list("times")?.times()?.ok_or_else(|| missing("times"))?;
+                let times = cells
+                    .list("times")?
+                    .times()?
+                    .ok_or_else(|| missing("times"))?;
                 Items {
                     order,
                     first: cells.texts("name")?,
@@ -88,7 +92,10 @@ impl<'a> Items<'a> {
 
     pub fn len(&self) -> usize {
         match self.offsets {
-            Some(offsets) => offsets.last().zip(offsets.first()).map_or(0, |(last, first)| (last - first) as usize),
+            Some(offsets) => offsets
+                .last()
+                .zip(offsets.first())
+                .map_or(0, |(last, first)| (last - first) as usize),
             None => self.times.len(),
         }
     }
@@ -96,7 +103,9 @@ impl<'a> Items<'a> {
     /// Returns the zero-based indexes of the items in a physical row.
     pub fn of_row(&self, row: usize) -> std::ops::Range<usize> {
         match self.offsets {
-            Some(offsets) => (offsets[row] - offsets[0]) as usize..(offsets[row + 1] - offsets[0]) as usize,
+            Some(offsets) => {
+                (offsets[row] - offsets[0]) as usize..(offsets[row + 1] - offsets[0]) as usize
+            }
             None => row..row + 1,
         }
     }
@@ -108,18 +117,32 @@ impl<'a> Items<'a> {
 
     /// Returns the number of physical rows.
     pub fn rows(&self) -> usize {
-        self.offsets.map_or(self.times.len(), |offsets| offsets.len().saturating_sub(1))
+        self.offsets
+            .map_or(self.times.len(), |offsets| offsets.len().saturating_sub(1))
     }
 
     /// Returns the key of a row's item.
     pub fn key(&self, row: usize, item: usize) -> KeyRef<'a> {
         let time = self.time(item);
         match self.order {
-            Order::Service => KeyRef { first: self.first.get(row), second: "", id: [0; 16], time },
-            Order::Trace => KeyRef { first: "", second: "", id: self.ids.get(row), time },
-            Order::Series => {
-                KeyRef { first: self.first.get(row), second: self.second.get(row), id: self.ids.get(row), time }
-            }
+            Order::Service => KeyRef {
+                first: self.first.get(row),
+                second: "",
+                id: [0; 16],
+                time,
+            },
+            Order::Trace => KeyRef {
+                first: "",
+                second: "",
+                id: self.ids.get(row),
+                time,
+            },
+            Order::Series => KeyRef {
+                first: self.first.get(row),
+                second: self.second.get(row),
+                id: self.ids.get(row),
+                time,
+            },
         }
     }
 }

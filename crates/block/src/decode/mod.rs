@@ -1,7 +1,9 @@
-//! Decodes physical columns back into batches, so that compaction can use the same writer as flushes.
+//! Decodes physical columns back into batches, so that compaction can use the same writer as
+//! flushes.
 //!
-//! Decoding is lossless: numbers keep their type, strings their bytes, and arrays and maps their JSON text. Only the
-//! first metric point of each row gets the series' attributes, because the writer reads them only there.
+//! Decoding is lossless: numbers keep their type, strings their bytes, and arrays and maps their
+//! JSON text. Only the first metric point of each row gets the series' attributes, because the
+//! writer reads them only there.
 
 mod attributes;
 mod cells;
@@ -37,11 +39,14 @@ impl Gatherer {
             Signal::Metrics => Batch::Metrics(MetricBatch::default()),
             Signal::Traces => Batch::Traces(SpanBatch::default()),
         };
-        Gatherer { batch, sources: Sources::default() }
+        Gatherer {
+            batch,
+            sources: Sources::default(),
+        }
     }
 
-    /// Adds the selected items (records, spans or samples) of some physical rows. Columns that were not read get their
-    /// default values.
+    /// Adds the selected items (records, spans or samples) of some physical rows. Columns that were
+    /// not read get their default values.
     pub fn add(
         &mut self,
         layout: &Layout,
@@ -52,7 +57,9 @@ impl Gatherer {
         match &mut self.batch {
             Batch::Logs(batch) => records::logs(batch, &mut self.sources, layout, arrays, kept),
             Batch::Traces(batch) => records::spans(batch, &mut self.sources, layout, arrays, kept),
-            Batch::Metrics(batch) => points::points(batch, &mut self.sources, layout, arrays, items, kept),
+            Batch::Metrics(batch) => {
+                points::points(batch, &mut self.sources, layout, arrays, items, kept)
+            }
         }
     }
 

@@ -12,16 +12,21 @@ struct Ordered(Value);
 
 impl<'de> Deserialize<'de> for Ordered {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(OrderedVisitor { plain: false }).map(Ordered)
+        deserializer
+            .deserialize_any(OrderedVisitor { plain: false })
+            .map(Ordered)
     }
 }
 
-/// The value inside a `kvlistValue` wrapper. A map here is never decoded as bytes or a float, whatever its key is.
+/// The value inside a `kvlistValue` wrapper. A map here is never decoded as bytes or a float,
+/// whatever its key is.
 struct Plain(Value);
 
 impl<'de> Deserialize<'de> for Plain {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(OrderedVisitor { plain: true }).map(Plain)
+        deserializer
+            .deserialize_any(OrderedVisitor { plain: true })
+            .map(Plain)
     }
 }
 
@@ -71,8 +76,11 @@ impl<'de> Visitor<'de> for OrderedVisitor {
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Value, A::Error> {
         let mut map: Vec<(String, Value)> = Vec::new();
         while let Some(key) = entries.next_key::<String>()? {
-            let value =
-                if key == WRAPPER { entries.next_value::<Plain>()?.0 } else { entries.next_value::<Ordered>()?.0 };
+            let value = if key == WRAPPER {
+                entries.next_value::<Plain>()?.0
+            } else {
+                entries.next_value::<Ordered>()?.0
+            };
             map.push((key, value));
         }
         if map.len() > 1 || self.plain {
@@ -83,14 +91,19 @@ impl<'de> Visitor<'de> for OrderedVisitor {
                 }
             }
         }
-        Ok(if self.plain { Value::Map(map) } else { unwrap(map) })
+        Ok(if self.plain {
+            Value::Map(map)
+        } else {
+            unwrap(map)
+        })
     }
 }
 
 /// The JSON key that wraps a map which could be mistaken for an encoded value, such as bytes.
 const WRAPPER: &str = "kvlistValue";
 
-/// Decodes a single-key map if it stands for a value that JSON cannot represent, such as bytes or NaN.
+/// Decodes a single-key map if it stands for a value that JSON cannot represent, such as bytes or
+/// NaN.
 fn unwrap(mut map: Vec<(String, Value)>) -> Value {
     match &mut map[..] {
         [(key, Value::Map(inner))] if key == WRAPPER => Value::Map(std::mem::take(inner)),
@@ -113,7 +126,12 @@ mod tests {
     #[test]
     fn values_come_back_as_they_were_written() {
         let map = |entries: &[(&str, Value)]| {
-            Value::Map(entries.iter().map(|(key, value)| ((*key).to_owned(), value.clone())).collect())
+            Value::Map(
+                entries
+                    .iter()
+                    .map(|(key, value)| ((*key).to_owned(), value.clone()))
+                    .collect(),
+            )
         };
         for value in [
             Value::Null,
@@ -128,7 +146,10 @@ mod tests {
                 ("m", map(&[("y", Value::Null), ("b", Value::Null)])),
             ]),
             map(&[("bytesValue", Value::Str("AP8=".into()))]),
-            map(&[("kvlistValue", map(&[("b", Value::Int(1)), ("a", Value::Int(2))]))]),
+            map(&[(
+                "kvlistValue",
+                map(&[("b", Value::Int(1)), ("a", Value::Int(2))]),
+            )]),
             Value::Array(vec![map(&[]), Value::Array(vec![]), Value::Double(1.5)]),
         ] {
             let mut text = Vec::new();

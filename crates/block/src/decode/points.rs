@@ -36,17 +36,34 @@ pub(super) fn points(
                 let (resource, scope) = of_source.ids(row, sources, &mut batch.common);
                 let metric = metrics.id(row, sources, &mut batch.metrics);
                 let id = u128::from_be_bytes(series_id.get(row));
-                push(batch, &samples, row, item - first, items.time(item), metric, id);
+                push(
+                    batch,
+                    &samples,
+                    row,
+                    item - first,
+                    items.time(item),
+                    metric,
+                    id,
+                );
                 let rows = batch.rows() as u32;
                 batch.common.close_group(resource, scope, rows);
                 head = false;
                 continue;
             }
-            // This point continues the previous row's series, so it has the same metric, resource and scope.
+            // This point continues the previous row's series, so it has the same metric, resource
+            // and scope.
             let last = batch.rows() - 1;
             let (metric, [high, low]) = (batch.metric[last], batch.series[last]);
             let id = u128::from(high) << 64 | u128::from(low);
-            push(batch, &samples, row, item - first, items.time(item), metric, id);
+            push(
+                batch,
+                &samples,
+                row,
+                item - first,
+                items.time(item),
+                metric,
+                id,
+            );
             if let Some(group) = batch.common.groups.last_mut() {
                 group.end += 1;
             }
@@ -117,7 +134,12 @@ struct Samples<'a> {
 }
 
 /// Returns the index of a sample's field in a list, if the sample has that field.
-fn find<'a, A: Array>(list: &List<'_>, items: Option<&'a A>, row: usize, number: usize) -> Option<(&'a A, usize)> {
+fn find<'a, A: Array>(
+    list: &List<'_>,
+    items: Option<&'a A>,
+    row: usize,
+    number: usize,
+) -> Option<(&'a A, usize)> {
     let range = list.range(row);
     let items = items?;
     let at = range.start + number;
@@ -156,7 +178,8 @@ impl<'a> Samples<'a> {
         let double = find(&self.values, self.of_values, row, number).map(|(a, at)| a.value(at));
         let count = find(&self.counts, self.of_counts, row, number).map(|(a, at)| a.value(at));
         let sum = find(&self.sums, self.of_sums, row, number).map(|(a, at)| a.value(at));
-        let start = find(&self.start_times, self.of_start_times, row, number).map(|(a, at)| a.value(at));
+        let start =
+            find(&self.start_times, self.of_start_times, row, number).map(|(a, at)| a.value(at));
         let (kind, value) = match (int, double, count, sum) {
             (Some(int), ..) => (PointKind::Int, int as u64),
             (None, Some(double), ..) => (PointKind::Double, double.to_bits()),
@@ -171,9 +194,11 @@ impl<'a> Samples<'a> {
             value,
             count: count.unwrap_or(0) as u64,
             sum: sum.unwrap_or(0.0),
-            flags: find(&self.flags, self.of_flags, row, number).map_or(0, |(a, at)| a.value(at) as u32),
+            flags: find(&self.flags, self.of_flags, row, number)
+                .map_or(0, |(a, at)| a.value(at) as u32),
             buckets: find(&self.buckets, self.of_buckets, row, number).map(|(a, at)| a.value(at)),
-            exemplars: find(&self.exemplars, self.of_exemplars, row, number).map(|(a, at)| a.value(at)),
+            exemplars: find(&self.exemplars, self.of_exemplars, row, number)
+                .map(|(a, at)| a.value(at)),
         }
     }
 }

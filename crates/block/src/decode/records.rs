@@ -20,7 +20,10 @@ fn number(names: &[&str], name: &str) -> u8 {
 /// Parses the name of a value kind.
 fn kind(name: &str) -> Kind {
     let kinds = (0..=u8::MAX).map_while(Kind::from_u8);
-    kinds.into_iter().find(|kind| kind_name(*kind as u8) == name).unwrap_or(Kind::Null)
+    kinds
+        .into_iter()
+        .find(|kind| kind_name(*kind as u8) == name)
+        .unwrap_or(Kind::Null)
 }
 
 pub(super) fn logs(
@@ -32,11 +35,17 @@ pub(super) fn logs(
 ) -> Result<(), BlockError> {
     let cells = Cells { layout, arrays };
     let (time, observed) = (cells.times("time")?, cells.times("observed_time")?);
-    let (number, severity, event) =
-        (cells.ints("severity_number")?, cells.texts("severity_text")?, cells.texts("event_name")?);
+    let (number, severity, event) = (
+        cells.ints("severity_number")?,
+        cells.texts("severity_text")?,
+        cells.texts("event_name")?,
+    );
     let (body, body_type) = (cells.texts("body")?, cells.texts("body_type")?);
     let (trace_id, span_id) = (cells.ids("trace_id")?, cells.ids("span_id")?);
-    let (flags, dropped) = (cells.ints("flags")?, cells.ints("dropped_attributes_count")?);
+    let (flags, dropped) = (
+        cells.ints("flags")?,
+        cells.ints("dropped_attributes_count")?,
+    );
     let of_source = SourceCells::new(cells)?;
     let mut attributes = AttributeCells::new(cells, Owner::Record)?;
     for row in (0..kept.len()).filter(|row| kept[*row]) {
@@ -71,11 +80,23 @@ pub(super) fn spans(
     kept: &[bool],
 ) -> Result<(), BlockError> {
     let cells = Cells { layout, arrays };
-    let (trace_id, span_id, parent) = (cells.ids("trace_id")?, cells.ids("span_id")?, cells.ids("parent_span_id")?);
+    let (trace_id, span_id, parent) = (
+        cells.ids("trace_id")?,
+        cells.ids("span_id")?,
+        cells.ids("parent_span_id")?,
+    );
     let (start, duration) = (cells.times("start_time")?, cells.longs("duration_ns")?);
-    let (name, kind, status) = (cells.texts("name")?, cells.texts("kind")?, cells.texts("status_code")?);
+    let (name, kind, status) = (
+        cells.texts("name")?,
+        cells.texts("kind")?,
+        cells.texts("status_code")?,
+    );
     let (state, message) = (cells.texts("trace_state")?, cells.texts("status_message")?);
-    let (events, links, flags) = (cells.texts("events")?, cells.texts("links")?, cells.ints("flags")?);
+    let (events, links, flags) = (
+        cells.texts("events")?,
+        cells.texts("links")?,
+        cells.ints("flags")?,
+    );
     let dropped = [
         cells.ints("dropped_attributes_count")?,
         cells.ints("dropped_events_count")?,

@@ -1,4 +1,5 @@
-//! The tables that rows refer to: resources, scopes and metrics. Entries are deduplicated by all their columns.
+//! The tables that rows refer to: resources, scopes and metrics. Entries are deduplicated by all
+//! their columns.
 
 use bonghwa_model::Value;
 use bonghwa_model::batch::{Common, Resource, Scope};
@@ -63,7 +64,10 @@ impl<'a> SourceCells<'a> {
 
     /// Returns the ids of a row's resource and scope in the output batch.
     pub fn ids(&self, row: usize, sources: &mut Sources, common: &mut Common) -> (u32, u32) {
-        (self.resource(row, sources, common), self.scope(row, sources, common))
+        (
+            self.resource(row, sources, common),
+            self.scope(row, sources, common),
+        )
     }
 
     fn resource(&self, row: usize, sources: &mut Sources, common: &mut Common) -> u32 {
@@ -91,7 +95,9 @@ impl<'a> SourceCells<'a> {
     fn scope(&self, row: usize, sources: &mut Sources, common: &mut Common) -> u32 {
         let out = &mut sources.scratch;
         out.clear();
-        self.scope.iter().for_each(|texts| identify(out, texts.get(row)));
+        self.scope
+            .iter()
+            .for_each(|texts| identify(out, texts.get(row)));
         out.extend_from_slice(&self.scope_dropped.get(row).to_le_bytes());
         *sources.scopes.entry(xxh3_128(out)).or_insert_with(|| {
             let [name, version, schema_url, attributes] = &self.scope;
@@ -110,7 +116,9 @@ impl<'a> SourceCells<'a> {
 /// Returns the members of a JSON object. Empty if the text is not an object.
 fn object(text: &str) -> Vec<(String, Value)> {
     use crate::json_scan::{entries, unquote};
-    entries(text).map(|(key, value)| (unquote(key).into_owned(), nested::parse(value))).collect()
+    entries(text)
+        .map(|(key, value)| (unquote(key).into_owned(), nested::parse(value)))
+        .collect()
 }
 
 /// The columns of metrics.
@@ -139,10 +147,13 @@ impl<'a> MetricCells<'a> {
         let monotonic = self.monotonic.is_some_and(|column| column.value(row));
         let out = &mut sources.scratch;
         out.clear();
-        self.texts.iter().for_each(|texts| identify(out, texts.get(row)));
+        self.texts
+            .iter()
+            .for_each(|texts| identify(out, texts.get(row)));
         out.push(u8::from(monotonic));
         *sources.metrics.entry(xxh3_128(out)).or_insert_with(|| {
-            let [name, unit, description, kind, temporality, metadata] = self.texts.each_ref().map(|t| t.get(row));
+            let [name, unit, description, kind, temporality, metadata] =
+                self.texts.each_ref().map(|t| t.get(row));
             metrics.push(Metric {
                 name: name.to_owned(),
                 unit: unit.to_owned(),
@@ -163,5 +174,8 @@ impl<'a> MetricCells<'a> {
 
 fn metric_type(name: &str) -> MetricType {
     let types = (0..=u8::MAX).map_while(MetricType::from_u8);
-    types.into_iter().find(|t| t.as_str() == name).unwrap_or_default()
+    types
+        .into_iter()
+        .find(|t| t.as_str() == name)
+        .unwrap_or_default()
 }

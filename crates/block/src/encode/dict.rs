@@ -18,8 +18,8 @@ use super::Compressor;
 use super::rle;
 use crate::physical::{DictValues, Keys, NULL};
 
-/// The minimum and maximum of a text column are truncated to this many bytes. Longer bounds would cost more than they
-/// save.
+/// The minimum and maximum of a text column are truncated to this many bytes. Longer bounds would
+/// cost more than they save.
 const MAX_BOUND: usize = 64;
 
 /// A column chunk's bytes and footer metadata.
@@ -52,7 +52,11 @@ pub(super) fn encode(
         nulls: 0,
         range: None,
     };
-    let dictionary = if values.len() > 0 { Some(chunk.dictionary()?) } else { None };
+    let dictionary = if values.len() > 0 {
+        Some(chunk.dictionary()?)
+    } else {
+        None
+    };
     match keys {
         Keys::Constant { key, rows } => chunk.constant_page(*key, *rows)?,
         Keys::Each(keys) => {
@@ -68,7 +72,8 @@ struct Chunk<'a> {
     descriptor: &'a ColumnDescPtr,
     nullable: bool,
     width: u8,
-    /// The rank of each dictionary value in sorted order. Empty if the column stores no minimum and maximum.
+    /// The rank of each dictionary value in sorted order. Empty if the column stores no minimum and
+    /// maximum.
     ranks: Vec<u32>,
     values: &'a DictValues,
     compressor: &'a mut Compressor,
@@ -101,13 +106,18 @@ impl Chunk<'_> {
 
     fn page(&mut self, keys: &[u32]) -> Result<()> {
         let mut body = Vec::with_capacity(keys.len() * usize::from(self.width) / 8 + 64);
-        let nulls = if self.nullable { keys.iter().filter(|key| **key == NULL).count() } else { 0 };
+        let nulls = if self.nullable {
+            keys.iter().filter(|key| **key == NULL).count()
+        } else {
+            0
+        };
         if self.nullable {
             levels(&mut body, |out| match nulls {
                 0 => rle::run(out, 1, keys.len(), 1),
                 n if n == keys.len() => rle::run(out, 0, n, 1),
                 _ => {
-                    let present: Vec<u32> = keys.iter().map(|key| u32::from(*key != NULL)).collect();
+                    let present: Vec<u32> =
+                        keys.iter().map(|key| u32::from(*key != NULL)).collect();
                     rle::hybrid(out, &present, 1);
                 }
             });
@@ -123,23 +133,45 @@ impl Chunk<'_> {
         self.write(body, keys.len(), nulls, range)
     }
 
-    /// Writes a page in which all rows have the same value. It takes a few bytes for any number of rows.
+    /// Writes a page in which all rows have the same value. It takes a few bytes for any number of
+    /// rows.
     fn constant_page(&mut self, key: u32, rows: usize) -> Result<()> {
         let mut body = Vec::new();
         if self.nullable {
-            levels(&mut body, |out| rle::run(out, u32::from(key != NULL), rows, 1));
+            levels(&mut body, |out| {
+                rle::run(out, u32::from(key != NULL), rows, 1)
+            });
         }
         if key == NULL {
             return self.write(body, rows, rows, None);
         }
         body.push(self.width);
         rle::run(&mut body, key, rows, self.width);
-        self.write(body, rows, 0, (!self.ranks.is_empty()).then_some((key, key)))
+        self.write(
+            body,
+            rows,
+            0,
+            (!self.ranks.is_empty()).then_some((key, key)),
+        )
     }
 
-    fn write(&mut self, body: Vec<u8>, rows: usize, nulls: usize, range: Option<(u32, u32)>) -> Result<()> {
-        let encoding = if self.values.len() == 0 { Encoding::PLAIN } else { Encoding::RLE_DICTIONARY };
-        let body = if encoding == Encoding::PLAIN { self.without_width(body) } else { body };
+    fn write(
+        &mut self,
+        body: Vec<u8>,
+        rows: usize,
+        nulls: usize,
+        range: Option<(u32, u32)>,
+    ) -> Result<()> {
+        let encoding = if self.values.len() == 0 {
+            Encoding::PLAIN
+        } else {
+            Encoding::RLE_DICTIONARY
+        };
+        let body = if encoding == Encoding::PLAIN {
+            self.without_width(body)
+        } else {
+            body
+        };
         let page = Page::DataPage {
             buf: self.compressor.compress(&body)?,
             num_values: rows as u32,
@@ -148,11 +180,13 @@ impl Chunk<'_> {
             rep_level_encoding: Encoding::RLE,
             statistics: None,
         };
-        let spec = SerializedPageWriter::new(&mut self.out).write_page(CompressedPage::new(page, body.len()))?;
+        let spec = SerializedPageWriter::new(&mut self.out)
+            .write_page(CompressedPage::new(page, body.len()))?;
         self.uncompressed += spec.uncompressed_size;
         self.compressed += spec.compressed_size;
         self.offsets.append_row_count(rows as i64);
-        self.offsets.append_offset_and_size(spec.offset as i64, spec.compressed_size as i32);
+        self.offsets
+            .append_offset_and_size(spec.offset as i64, spec.compressed_size as i32);
         self.nulls += nulls;
         match range {
             Some((min, max)) => {
@@ -164,12 +198,22 @@ impl Chunk<'_> {
                 self.range = Some(match self.range {
                     None => (min, max),
                     Some((a, b)) => (
-                        if self.rank(min) < self.rank(a) { min } else { a },
-                        if self.rank(max) > self.rank(b) { max } else { b },
+                        if self.rank(min) < self.rank(a) {
+                            min
+                        } else {
+                            a
+                        },
+                        if self.rank(max) > self.rank(b) {
+                            max
+                        } else {
+                            b
+                        },
                     ),
                 });
             }
-            None if nulls == rows => self.index.append(true, Vec::new(), Vec::new(), nulls as i64),
+            None if nulls == rows => self
+                .index
+                .append(true, Vec::new(), Vec::new(), nulls as i64),
             None => self.index.to_invalid(),
         }
         Ok(())
@@ -227,28 +271,47 @@ impl Chunk<'_> {
         Some(match self.values {
             DictValues::Text(_) => {
                 let min = range.map(|r| ByteArray::from(lower(self.bytes(r.0))));
-                let max = range.and_then(|r| upper(self.bytes(r.1))).map(ByteArray::from);
+                let max = range
+                    .and_then(|r| upper(self.bytes(r.1)))
+                    .map(ByteArray::from);
                 let exact = |key: u32| self.bytes(key).len() <= MAX_BOUND;
-                let statistics = parquet::file::statistics::ValueStatistics::new(min, max, None, nulls, false)
-                    .with_min_is_exact(range.is_some_and(|r| exact(r.0)))
-                    .with_max_is_exact(range.is_some_and(|r| exact(r.1)));
+                let statistics =
+                    parquet::file::statistics::ValueStatistics::new(min, max, None, nulls, false)
+                        .with_min_is_exact(range.is_some_and(|r| exact(r.0)))
+                        .with_max_is_exact(range.is_some_and(|r| exact(r.1)));
                 Statistics::ByteArray(statistics)
             }
-            DictValues::Int32(v) => {
-                Statistics::int32(range.map(|r| v[r.0 as usize]), range.map(|r| v[r.1 as usize]), None, nulls, false)
-            }
-            DictValues::Int64(v) => {
-                Statistics::int64(range.map(|r| v[r.0 as usize]), range.map(|r| v[r.1 as usize]), None, nulls, false)
-            }
+            DictValues::Int32(v) => Statistics::int32(
+                range.map(|r| v[r.0 as usize]),
+                range.map(|r| v[r.1 as usize]),
+                None,
+                nulls,
+                false,
+            ),
+            DictValues::Int64(v) => Statistics::int64(
+                range.map(|r| v[r.0 as usize]),
+                range.map(|r| v[r.1 as usize]),
+                None,
+                nulls,
+                false,
+            ),
             DictValues::Double(v) => {
                 // The bounds must include both -0.0 and +0.0.
-                let min = range.map(|r| v[r.0 as usize]).map(|v| if v == 0.0 { -0.0 } else { v });
-                let max = range.map(|r| v[r.1 as usize]).map(|v| if v == 0.0 { 0.0 } else { v });
+                let min = range
+                    .map(|r| v[r.0 as usize])
+                    .map(|v| if v == 0.0 { -0.0 } else { v });
+                let max = range
+                    .map(|r| v[r.1 as usize])
+                    .map(|v| if v == 0.0 { 0.0 } else { v });
                 Statistics::double(min, max, None, nulls, false)
             }
-            DictValues::Fixed { .. } => {
-                Statistics::fixed_len_byte_array(None::<FixedLenByteArray>, None, None, nulls, false)
-            }
+            DictValues::Fixed { .. } => Statistics::fixed_len_byte_array(
+                None::<FixedLenByteArray>,
+                None,
+                None,
+                nulls,
+                false,
+            ),
         })
     }
 
@@ -260,7 +323,10 @@ impl Chunk<'_> {
             vec![Encoding::PLAIN, Encoding::RLE]
         };
         let offset_index = self.offsets.build();
-        let first = offset_index.page_locations.first().map_or(0, |page| page.offset);
+        let first = offset_index
+            .page_locations
+            .first()
+            .map_or(0, |page| page.offset);
         let mut metadata = ColumnChunkMetaData::builder(self.descriptor.clone())
             .set_compression(self.compressor.compression())
             .set_encodings(encodings)
@@ -274,7 +340,11 @@ impl Chunk<'_> {
         }
         let mut index = self.index;
         index.set_boundary_order(BoundaryOrder::UNORDERED);
-        let column_index = if index.valid() { Some(index.build()?) } else { None };
+        let column_index = if index.valid() {
+            Some(index.build()?)
+        } else {
+            None
+        };
         let bytes = self.out.into_inner()?;
         Ok(EncodedChunk {
             close: ColumnCloseResult {
@@ -320,7 +390,9 @@ fn plain(values: &DictValues) -> Vec<u8> {
 fn ranks(values: &DictValues) -> Vec<u32> {
     let mut order: Vec<u32> = (0..values.len() as u32).collect();
     match values {
-        DictValues::Text(texts) => order.sort_unstable_by(|a, b| texts.get(*a as usize).cmp(texts.get(*b as usize))),
+        DictValues::Text(texts) => {
+            order.sort_unstable_by(|a, b| texts.get(*a as usize).cmp(texts.get(*b as usize)))
+        }
         DictValues::Int32(values) => order.sort_unstable_by_key(|i| values[*i as usize]),
         DictValues::Int64(values) => order.sort_unstable_by_key(|i| values[*i as usize]),
         DictValues::Double(values) => {
@@ -380,5 +452,8 @@ pub(super) fn check_type(descriptor: &ColumnDescPtr, values: &DictValues) -> Res
     if descriptor.physical_type() == physical_type(values) {
         return Ok(());
     }
-    Err(ParquetError::General(format!("column {} was built with another type", descriptor.path())))
+    Err(ParquetError::General(format!(
+        "column {} was built with another type",
+        descriptor.path()
+    )))
 }

@@ -1,5 +1,5 @@
-//! Writes row groups. This crate encodes dictionary columns, and the Parquet crate encodes the others. Each column's
-//! encoding was chosen by measurement.
+//! Writes row groups. This crate encodes dictionary columns, and the Parquet crate encodes the
+//! others. Each column's encoding was chosen by measurement.
 
 mod dict;
 mod rle;
@@ -23,8 +23,9 @@ use crate::packing::{self, TIME_OFFSETS};
 use crate::physical::PhysicalColumn;
 use crate::write::WriteOptions;
 
-/// Approximate uncompressed size of a page of sample lists. A page holds few series, so that reading one series does
-/// not decode a thousand others. Packed integers take far less than the eight bytes of a float.
+/// Approximate uncompressed size of a page of sample lists. A page holds few series, so that
+/// reading one series does not decode a thousand others. Packed integers take far less than the
+/// eight bytes of a float.
 const INTEGERS_PAGE_BYTES: usize = 4 * 1024;
 const TIMES_PAGE_BYTES: usize = 32 * 1024;
 const FLOATS_PAGE_BYTES: usize = 128 * 1024;
@@ -66,7 +67,8 @@ impl FileEncoder {
     pub fn new(layout: &Layout, order: Order, options: &WriteOptions) -> Result<Self> {
         let level = ZstdLevel::try_new(options.zstd_level)?;
         let stored = packing::stored(&layout.schema);
-        let properties = Arc::new(properties(layout.signal, &stored, order, options, level).build());
+        let properties =
+            Arc::new(properties(layout.signal, &stored, order, options, level).build());
         let schema = ArrowSchemaConverter::new().convert(&stored)?;
         let writer = SerializedFileWriter::new(Vec::new(), schema.root_schema_ptr(), properties)?;
         let factory = ArrowRowGroupWriterFactory::new(&writer, Arc::clone(&stored));
@@ -78,17 +80,22 @@ impl FileEncoder {
             schema,
             page_rows: options.page_rows(layout.signal),
             row_groups: 0,
-            compressor: Compressor { zstd: zstd::bulk::Compressor::new(options.zstd_level)?, level },
+            compressor: Compressor {
+                zstd: zstd::bulk::Compressor::new(options.zstd_level)?,
+                level,
+            },
         })
     }
 
     /// Writes one row group with all columns of the layout.
     pub fn row_group(&mut self, columns: Vec<PhysicalColumn>) -> Result<()> {
-        let columns = packing::pack(&self.physical, columns).map_err(|e| ParquetError::External(Box::new(e)))?;
+        let columns = packing::pack(&self.physical, columns)
+            .map_err(|e| ParquetError::External(Box::new(e)))?;
         let writers = self.factory.create_column_writers(self.row_groups)?;
         let mut writers = writers.into_iter();
         let mut row_group = self.writer.next_row_group()?;
-        // Each field, even a list, is one Parquet leaf column. A column's memory is freed once it is written.
+        // Each field, even a list, is one Parquet leaf column. A column's memory is freed once it
+        // is written.
         for (index, (column, field)) in columns.into_iter().zip(self.stored.fields()).enumerate() {
             let writer = writers.next();
             match column {
@@ -96,12 +103,19 @@ impl FileEncoder {
                     let descriptor = self.schema.column(index);
                     dict::check_type(&descriptor, &values)?;
                     let bounds = has_bounds(field.name());
-                    let chunk =
-                        dict::encode(&descriptor, &keys, &values, self.page_rows, bounds, &mut self.compressor)?;
+                    let chunk = dict::encode(
+                        &descriptor,
+                        &keys,
+                        &values,
+                        self.page_rows,
+                        bounds,
+                        &mut self.compressor,
+                    )?;
                     row_group.append_column(&chunk.bytes, chunk.close)?;
                 }
                 PhysicalColumn::Plain(array) => {
-                    let mut writer = writer.ok_or_else(|| ParquetError::General("columns ran out".into()))?;
+                    let mut writer =
+                        writer.ok_or_else(|| ParquetError::General("columns ran out".into()))?;
                     for leaf in compute_leaves(field, &array)? {
                         writer.write(&leaf)?;
                     }
@@ -131,16 +145,20 @@ impl FileEncoder {
     }
 
     /// Writes the footer and finishes the file.
-    pub fn finish(mut self, metadata: impl IntoIterator<Item = (String, String)>) -> Result<Vec<u8>> {
+    pub fn finish(
+        mut self,
+        metadata: impl IntoIterator<Item = (String, String)>,
+    ) -> Result<Vec<u8>> {
         for (key, value) in metadata {
-            self.writer.append_key_value_metadata(KeyValue::new(key, value));
+            self.writer
+                .append_key_value_metadata(KeyValue::new(key, value));
         }
         self.writer.into_inner()
     }
 }
 
-/// Returns whether to write a column's minimum and maximum. They are useless for pruning if the column's values are
-/// spread over all pages.
+/// Returns whether to write a column's minimum and maximum. They are useless for pruning if the
+/// column's values are spread over all pages.
 fn has_bounds(column: &str) -> bool {
     !matches!(
         column,
@@ -179,7 +197,11 @@ fn properties(
         .set_column_index_truncate_length(Some(64));
     let sorting = order.columns(signal);
     let sorting = sorting.iter().filter_map(|name| schema.index_of(name).ok());
-    let sorting = sorting.map(|i| SortingColumn { column_idx: i as i32, descending: false, nulls_first: false });
+    let sorting = sorting.map(|i| SortingColumn {
+        column_idx: i as i32,
+        descending: false,
+        nulls_first: false,
+    });
     properties = properties.set_sorting_columns(Some(sorting.collect()));
     for field in schema.fields() {
         let (path, item) = match field.data_type() {
@@ -190,10 +212,13 @@ fn properties(
             other => (ColumnPath::new(vec![field.name().clone()]), other),
         };
         if !has_bounds(field.name()) || matches!(field.data_type(), DataType::List(_)) {
-            properties = properties.set_column_statistics_enabled(path.clone(), EnabledStatistics::None);
+            properties =
+                properties.set_column_statistics_enabled(path.clone(), EnabledStatistics::None);
         }
         let encoding = match item {
-            DataType::Timestamp(..) | DataType::Int64 | DataType::Int32 => Encoding::DELTA_BINARY_PACKED,
+            DataType::Timestamp(..) | DataType::Int64 | DataType::Int32 => {
+                Encoding::DELTA_BINARY_PACKED
+            }
             DataType::Float64 => Encoding::BYTE_STREAM_SPLIT,
             DataType::Utf8 => Encoding::DELTA_LENGTH_BYTE_ARRAY,
             _ => Encoding::PLAIN,

@@ -56,8 +56,8 @@ pub(super) fn hybrid(out: &mut Vec<u8>, values: &[u32], width: u8) {
             end += 1;
         }
         if end - at >= 8 {
-            // Bit-packed values come in groups of eight. Fill the last group with values from the repeated run that
-            // follows.
+            // Bit-packed values come in groups of eight. Fill the last group with values from the
+            // repeated run that follows.
             let borrowed = (8 - (at - literal) % 8) % 8;
             if end - at - borrowed >= 8 {
                 packed(out, &values[literal..at + borrowed], width);
@@ -92,12 +92,19 @@ mod tests {
                 let mut value = [0; 4];
                 value[..size].copy_from_slice(&bytes[..size]);
                 bytes = &bytes[size..];
-                out.extend(std::iter::repeat_n(u32::from_le_bytes(value), (header >> 1) as usize));
+                out.extend(std::iter::repeat_n(
+                    u32::from_le_bytes(value),
+                    (header >> 1) as usize,
+                ));
             } else {
                 let values = (header >> 1) as usize * 8;
                 let bit = |i: usize| u32::from(bytes[i / 8] >> (i % 8) & 1);
                 for i in 0..values {
-                    out.push((0..usize::from(width)).map(|b| bit(i * usize::from(width) + b) << b).sum());
+                    out.push(
+                        (0..usize::from(width))
+                            .map(|b| bit(i * usize::from(width) + b) << b)
+                            .sum(),
+                    );
                 }
                 bytes = &bytes[values * usize::from(width) / 8..];
             }

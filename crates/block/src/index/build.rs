@@ -11,11 +11,12 @@ use crate::json_scan::{entries, unquote};
 use crate::layout::{Layout, Owner};
 use crate::physical::{DictValues, Keys, NULL, PhysicalColumn, Texts};
 
-/// The size of the cache of recent hashes. Most tokens of a granule repeat, and a cache is cheaper than a set.
+/// The size of the cache of recent hashes. Most tokens of a granule repeat, and a cache is cheaper
+/// than a set.
 const RECENT: usize = 1 << 13;
 
-/// A row group of metrics gets a token filter only if it has at least this many granules. With fewer, reading the
-/// labels is just as fast.
+/// A row group of metrics gets a token filter only if it has at least this many granules. With
+/// fewer, reading the labels is just as fast.
 const LEAST_GRANULES: usize = 16;
 
 /// The hashes of one granule, with most duplicates removed.
@@ -26,7 +27,10 @@ struct Hashes {
 
 impl Hashes {
     fn new() -> Self {
-        Hashes { recent: vec![0; RECENT], all: Vec::new() }
+        Hashes {
+            recent: vec![0; RECENT],
+            all: Vec::new(),
+        }
     }
 
     #[inline]
@@ -54,11 +58,20 @@ pub(crate) struct IndexBuilder {
 
 impl IndexBuilder {
     pub fn new(granule_rows: usize) -> Self {
-        IndexBuilder { granule_rows, hashes: Hashes::new() }
+        IndexBuilder {
+            granule_rows,
+            hashes: Hashes::new(),
+        }
     }
 
-    /// Builds a row group's filters. Returns their bytes and their directory entries, with offsets from `offset` on.
-    pub fn row_group(&mut self, layout: &Layout, columns: &[PhysicalColumn], offset: u64) -> (RowGroupIndex, Vec<u8>) {
+    /// Builds a row group's filters. Returns their bytes and their directory entries, with offsets
+    /// from `offset` on.
+    pub fn row_group(
+        &mut self,
+        layout: &Layout,
+        columns: &[PhysicalColumn],
+        offset: u64,
+    ) -> (RowGroupIndex, Vec<u8>) {
         let mut index = RowGroupIndex::default();
         let mut bytes = Vec::new();
         let rows = columns.first().map_or(0, PhysicalColumn::rows);
@@ -75,7 +88,12 @@ impl IndexBuilder {
             // Write a filter even if there are no values, because readers skip nothing without one.
             let (lines, filter) = filter::build(&granules);
             let offset = offset + bytes.len() as u64;
-            index.filters.push(FilterEntry { kind: kind as i32, offset, lines, granules: granules.len() as u32 });
+            index.filters.push(FilterEntry {
+                kind: kind as i32,
+                offset,
+                lines,
+                granules: granules.len() as u32,
+            });
             bytes.extend_from_slice(&filter);
         }
         (index, bytes)
@@ -83,7 +101,10 @@ impl IndexBuilder {
 
     fn granules(&self, columns: &[PhysicalColumn]) -> Vec<std::ops::Range<usize>> {
         let rows = columns.first().map_or(0, PhysicalColumn::rows);
-        (0..rows).step_by(self.granule_rows).map(|start| start..rows.min(start + self.granule_rows)).collect()
+        (0..rows)
+            .step_by(self.granule_rows)
+            .map(|start| start..rows.min(start + self.granule_rows))
+            .collect()
     }
 
     fn tokens(&mut self, layout: &Layout, columns: &[PhysicalColumn]) -> Vec<Vec<u64>> {
@@ -91,7 +112,10 @@ impl IndexBuilder {
         let texts: Vec<(&PhysicalColumn, bool)> = fields
             .filter(|(field, _)| is_indexed(layout.signal, field.name()))
             .map(|(field, column)| {
-                (column, [Owner::Resource.rest(), Owner::Record.rest()].contains(&field.name().as_str()))
+                (
+                    column,
+                    [Owner::Resource.rest(), Owner::Record.rest()].contains(&field.name().as_str()),
+                )
             })
             .collect();
         let mut used = Vec::new();
@@ -107,7 +131,9 @@ impl IndexBuilder {
                     }
                 });
                 if layout.signal == Signal::Metrics {
-                    each_other(column, rows.clone(), |text| each_hash(text, |hash| hashes.add(hash)));
+                    each_other(column, rows.clone(), |text| {
+                        each_hash(text, |hash| hashes.add(hash))
+                    });
                 }
             }
             granules.push(self.hashes.take());
@@ -116,10 +142,16 @@ impl IndexBuilder {
     }
 
     fn trace_ids(&mut self, layout: &Layout, columns: &[PhysicalColumn]) -> Vec<Vec<u64>> {
-        let column = layout.index("trace_id").and_then(|index| columns.get(index));
+        let column = layout
+            .index("trace_id")
+            .and_then(|index| columns.get(index));
         let mut granules = Vec::new();
         let mut hashes = Vec::new();
-        if let Some(PhysicalColumn::Dict { values: DictValues::Fixed { width, bytes }, .. }) = column {
+        if let Some(PhysicalColumn::Dict {
+            values: DictValues::Fixed { width, bytes },
+            ..
+        }) = column
+        {
             hashes = bytes.chunks_exact(*width).map(hash_trace_id).collect();
         }
         for rows in self.granules(columns) {
@@ -147,7 +179,8 @@ impl IndexBuilder {
     }
 }
 
-/// Calls `found` with each text in a range of rows. For a dictionary column, it reports each distinct text once.
+/// Calls `found` with each text in a range of rows. For a dictionary column, it reports each
+/// distinct text once.
 fn each_text(
     column: &PhysicalColumn,
     rows: std::ops::Range<usize>,
@@ -155,7 +188,10 @@ fn each_text(
     mut found: impl FnMut(&[u8]),
 ) {
     match column {
-        PhysicalColumn::Dict { keys, values: DictValues::Text(texts) } => match keys {
+        PhysicalColumn::Dict {
+            keys,
+            values: DictValues::Text(texts),
+        } => match keys {
             Keys::Constant { key: NULL, .. } => {}
             Keys::Constant { key, .. } => found(texts.get(*key as usize)),
             Keys::Each(keys) => each_used(&keys[rows], texts, used, found),
@@ -182,20 +218,48 @@ fn each_other(column: &PhysicalColumn, rows: std::ops::Range<usize>, mut found: 
         }
     };
     match column {
-        PhysicalColumn::Dict { keys, values: DictValues::Int64(values) } => {
-            rows.for_each(|row| tell(values.get(keys.get(row) as usize).map(|value| Value::Int(*value))));
+        PhysicalColumn::Dict {
+            keys,
+            values: DictValues::Int64(values),
+        } => {
+            rows.for_each(|row| {
+                tell(
+                    values
+                        .get(keys.get(row) as usize)
+                        .map(|value| Value::Int(*value)),
+                )
+            });
         }
-        PhysicalColumn::Dict { keys, values: DictValues::Double(values) } => {
-            rows.for_each(|row| tell(values.get(keys.get(row) as usize).map(|value| Value::Double(*value))));
+        PhysicalColumn::Dict {
+            keys,
+            values: DictValues::Double(values),
+        } => {
+            rows.for_each(|row| {
+                tell(
+                    values
+                        .get(keys.get(row) as usize)
+                        .map(|value| Value::Double(*value)),
+                )
+            });
         }
         PhysicalColumn::Dict { .. } => {}
         PhysicalColumn::Plain(array) => {
             if let Some(values) = array.as_primitive_opt::<Int64Type>() {
-                rows.for_each(|row| tell(values.is_valid(row).then(|| Value::Int(values.value(row)))));
+                rows.for_each(|row| {
+                    tell(values.is_valid(row).then(|| Value::Int(values.value(row))))
+                });
             } else if let Some(values) = array.as_primitive_opt::<Float64Type>() {
-                rows.for_each(|row| tell(values.is_valid(row).then(|| Value::Double(values.value(row)))));
+                rows.for_each(|row| {
+                    tell(
+                        values
+                            .is_valid(row)
+                            .then(|| Value::Double(values.value(row))),
+                    )
+                });
             } else if let Some(values) = array.as_boolean_opt() {
-                rows.for_each(|row| tell(values.is_valid(row).then(|| Value::Bool(values.value(row)))));
+                rows.for_each(|row| {
+                    tell(values.is_valid(row).then(|| Value::Bool(values.value(row))))
+                });
             }
         }
     }
@@ -211,7 +275,8 @@ fn each_used(keys: &[u32], texts: &Texts, used: &mut Vec<bool>, mut found: impl 
     }
 }
 
-/// Hashes the tokens of a JSON object's values. Strings are tokenized directly, other values as JSON text.
+/// Hashes the tokens of a JSON object's values. Strings are tokenized directly, other values as
+/// JSON text.
 fn each_value_hash(text: &[u8], mut found: impl FnMut(u64)) {
     for (_, value) in entries(std::str::from_utf8(text).unwrap_or_default()) {
         each_hash(unquote(value).as_bytes(), &mut found);

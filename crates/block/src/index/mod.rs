@@ -1,8 +1,9 @@
-//! A block's metadata beyond Parquet's: its catalog entry, and filters that show which granules may hold a token, a
-//! trace id or any text.
+//! A block's metadata beyond Parquet's: its catalog entry, and filters that show which granules may
+//! hold a token, a trace id or any text.
 //!
-//! This data is stored between the last row group and Parquet's page index, where other readers ignore it. The filters
-//! come first, then a [`Directory`], which the file's key-value metadata and the catalog point to.
+//! This data is stored between the last row group and Parquet's page index, where other readers
+//! ignore it. The filters come first, then a [`Directory`], which the file's key-value metadata and
+//! the catalog point to.
 
 mod build;
 mod filter;
@@ -67,12 +68,14 @@ impl FilterEntry {
 pub(crate) struct RowGroupIndex {
     #[prost(message, repeated, tag = "1")]
     pub filters: Vec<FilterEntry>,
-    /// The first trace id of each granule, and then the last id. Empty unless the rows are sorted by trace id.
+    /// The first trace id of each granule, and then the last id. Empty unless the rows are sorted
+    /// by trace id.
     #[prost(bytes = "vec", tag = "2")]
     pub trace_bounds: Vec<u8>,
 }
 
-/// The metadata that Bonghwa adds to a Parquet file: the block's catalog entry and the locations of its indexes.
+/// The metadata that Bonghwa adds to a Parquet file: the block's catalog entry and the locations of
+/// its indexes.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Directory {
     #[prost(uint32, tag = "1")]
@@ -87,7 +90,8 @@ pub(crate) struct Directory {
     /// Whether the block has checksums. See [`crate::checksums`] for their format.
     #[prost(bool, tag = "5")]
     pub has_checksums: bool,
-    /// Only blocks of logs have a gram index. Small blocks and those of the first release have none.
+    /// Only blocks of logs have a gram index. Small blocks and those of the first release have
+    /// none.
     #[prost(message, optional, tag = "6")]
     pub grams: Option<grams::GramIndex>,
 }
@@ -95,7 +99,10 @@ pub(crate) struct Directory {
 impl Directory {
     /// Returns the number of granules in a row group of logs or spans.
     pub fn granules(&self, row_group: usize) -> usize {
-        let filter = self.row_groups.get(row_group).and_then(|row_group| row_group.filters.first());
+        let filter = self
+            .row_groups
+            .get(row_group)
+            .and_then(|row_group| row_group.filters.first());
         filter.map_or(0, |filter| filter.granules as usize)
     }
 
@@ -116,12 +123,21 @@ pub(crate) struct Pointer {
 impl Pointer {
     /// Creates a pointer to directory bytes that will be written at `offset`.
     pub fn to(bytes: &[u8], offset: u64) -> Self {
-        Pointer { offset, length: bytes.len() as u64, checksum: xxh3_64(bytes) }
+        Pointer {
+            offset,
+            length: bytes.len() as u64,
+            checksum: xxh3_64(bytes),
+        }
     }
 
     /// Returns the pointer as the catalog stores it.
     pub fn location(self, checksums_offset: u64) -> v1::DirectoryLocation {
-        v1::DirectoryLocation { offset: self.offset, length: self.length, checksum: self.checksum, checksums_offset }
+        v1::DirectoryLocation {
+            offset: self.offset,
+            length: self.length,
+            checksum: self.checksum,
+            checksums_offset,
+        }
     }
 
     /// Formats the pointer for Parquet's key-value metadata.
@@ -143,24 +159,40 @@ impl Pointer {
     /// Decodes the directory from the bytes that this pointer refers to.
     pub fn read(&self, bytes: &[u8]) -> Result<Directory, BlockError> {
         if bytes.len() as u64 != self.length || xxh3_64(bytes) != self.checksum {
-            return Err(BlockError::damaged("", "its directory does not match the checksum"));
+            return Err(BlockError::damaged(
+                "",
+                "its directory does not match the checksum",
+            ));
         }
         let directory = Directory::decode(bytes).map_err(|e| BlockError::damaged("", e))?;
         if directory.version > VERSION {
             let found = directory.version;
-            return Err(BlockError::Version { path: String::new(), found, supported: VERSION });
+            return Err(BlockError::Version {
+                path: String::new(),
+                found,
+                supported: VERSION,
+            });
         }
         Ok(directory)
     }
 }
 
-/// Returns whether a text column's tokens are in the token filter. For metrics, non-text columns are indexed too,
-/// because every label value becomes text.
+/// Returns whether a text column's tokens are in the token filter. For metrics, non-text columns
+/// are indexed too, because every label value becomes text.
 pub(crate) fn is_indexed(signal: Signal, column: &str) -> bool {
     let fixed = match signal {
-        Signal::Logs => matches!(column, "body" | "service_name" | "severity_text" | "event_name"),
-        Signal::Traces => matches!(column, "name" | "service_name" | "status_message" | "events"),
+        Signal::Logs => matches!(
+            column,
+            "body" | "service_name" | "severity_text" | "event_name"
+        ),
+        Signal::Traces => matches!(
+            column,
+            "name" | "service_name" | "status_message" | "events"
+        ),
         Signal::Metrics => column == "service_name",
     };
-    fixed || [Owner::Resource, Owner::Record].iter().any(|o| column == o.rest() || column.starts_with(o.prefix()))
+    fixed
+        || [Owner::Resource, Owner::Record]
+            .iter()
+            .any(|o| column == o.rest() || column.starts_with(o.prefix()))
 }

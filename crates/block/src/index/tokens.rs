@@ -6,14 +6,23 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 ///
 /// Letters and digits are those of Unicode. Case is kept: `Error` and `error` differ.
 pub fn tokens(text: &str) -> impl Iterator<Item = &str> {
-    text.split(|c: char| !is_in_token(c)).filter(|token| !token.is_empty())
+    text.split(|c: char| !is_in_token(c))
+        .filter(|token| !token.is_empty())
 }
 
-/// Returns the tokens that every text containing `part` must have. `starts` and `ends` say whether `part` is at the
-/// start or the end of that text.
+/// Returns the tokens that every text containing `part` must have. `starts` and `ends` say whether
+/// `part` is at the start or the end of that text.
 pub fn tokens_of_part(part: &str, starts: bool, ends: bool) -> impl Iterator<Item = &str> {
-    let part = if starts { part } else { part.trim_start_matches(is_in_token) };
-    tokens(if ends { part } else { part.trim_end_matches(is_in_token) })
+    let part = if starts {
+        part
+    } else {
+        part.trim_start_matches(is_in_token)
+    };
+    tokens(if ends {
+        part
+    } else {
+        part.trim_end_matches(is_in_token)
+    })
 }
 
 fn is_in_token(c: char) -> bool {
@@ -77,7 +86,10 @@ mod tests {
             ("", &[][..]),
             (" - ", &[]),
             ("user_id=42, Größe: 7mm", &["user_id", "42", "Größe", "7mm"]),
-            ("GET /api/v1/items?id=a-b", &["GET", "api", "v1", "items", "id", "a", "b"]),
+            (
+                "GET /api/v1/items?id=a-b",
+                &["GET", "api", "v1", "items", "id", "a", "b"],
+            ),
             ("봉화 불", &["봉화", "불"]),
         ] {
             assert_eq!(tokens(text).collect::<Vec<_>>(), expected, "{text}");
@@ -98,7 +110,11 @@ mod tests {
             ("web", false, true, &[]),
             ("", false, false, &[]),
         ] {
-            assert_eq!(tokens_of_part(part, starts, ends).collect::<Vec<_>>(), expected, "{part} {starts} {ends}");
+            assert_eq!(
+                tokens_of_part(part, starts, ends).collect::<Vec<_>>(),
+                expected,
+                "{part} {starts} {ends}"
+            );
         }
     }
 }

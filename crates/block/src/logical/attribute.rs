@@ -1,4 +1,5 @@
-//! Builds the logical column of one attribute from its physical columns or from the JSON `rest` column.
+//! Builds the logical column of one attribute from its physical columns or from the JSON `rest`
+//! column.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -6,7 +7,9 @@ use std::sync::Arc;
 use arrow_array::builder::{BooleanBuilder, Float64Builder, Int64Builder, StringBuilder};
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type};
-use arrow_array::{Array, ArrayRef, BooleanArray, Float64Array, Int64Array, StringArray, new_null_array};
+use arrow_array::{
+    Array, ArrayRef, BooleanArray, Float64Array, Int64Array, StringArray, new_null_array,
+};
 use bonghwa_model::json;
 
 use super::{Arrays, missing};
@@ -58,16 +61,25 @@ impl AttributeOutput {
         let mut sources = Vec::new();
         for owner in owners {
             if let Some(promoted) = layout.find(*owner, key) {
-                sources.push(Source::Column { index: promoted.index, value_type: promoted.value_type });
+                sources.push(Source::Column {
+                    index: promoted.index,
+                    value_type: promoted.value_type,
+                });
             } else if rest_holds(*owner, key)
                 && let Some(index) = layout.index(owner.rest())
             {
                 let mut quoted = Vec::with_capacity(key.len() + 2);
                 json::write_str(&mut quoted, key);
-                sources.push(Source::Rest { index, quoted: String::from_utf8_lossy(&quoted).into_owned() });
+                sources.push(Source::Rest {
+                    index,
+                    quoted: String::from_utf8_lossy(&quoted).into_owned(),
+                });
             }
         }
-        AttributeOutput { sources, value_type }
+        AttributeOutput {
+            sources,
+            value_type,
+        }
     }
 
     pub fn needs(&self) -> impl Iterator<Item = usize> {
@@ -88,7 +100,11 @@ impl AttributeOutput {
             }
             _ => {}
         }
-        let sources: Vec<Values<'_>> = self.sources.iter().map(|s| s.values(arrays)).collect::<Result<_, _>>()?;
+        let sources: Vec<Values<'_>> = self
+            .sources
+            .iter()
+            .map(|s| s.values(arrays))
+            .collect::<Result<_, _>>()?;
         let found = (0..arrays.rows).map(|row| sources.iter().find_map(|source| source.get(row)));
         Ok(match self.value_type {
             ValueType::String | ValueType::Variant => {
@@ -96,7 +112,9 @@ impl AttributeOutput {
                 let mut text = Vec::new();
                 for value in found {
                     match value {
-                        Some(Found::Str(value)) if self.value_type == ValueType::String => out.append_value(value),
+                        Some(Found::Str(value)) if self.value_type == ValueType::String => {
+                            out.append_value(value)
+                        }
                         Some(value) => {
                             text.clear();
                             match self.value_type {
@@ -142,15 +160,20 @@ impl AttributeOutput {
 impl Source {
     fn values<'a>(&'a self, arrays: &'a Arrays) -> Result<Values<'a>, BlockError> {
         let found = match self {
-            Source::Rest { index, quoted } => {
-                arrays.get(*index)?.as_string_opt::<i32>().map(|texts| Values::Rest(texts, quoted))
-            }
+            Source::Rest { index, quoted } => arrays
+                .get(*index)?
+                .as_string_opt::<i32>()
+                .map(|texts| Values::Rest(texts, quoted)),
             Source::Column { index, value_type } => {
                 let array = arrays.get(*index)?;
                 match value_type {
-                    ValueType::String | ValueType::Variant => array.as_string_opt::<i32>().map(Values::Str),
+                    ValueType::String | ValueType::Variant => {
+                        array.as_string_opt::<i32>().map(Values::Str)
+                    }
                     ValueType::Int64 => array.as_primitive_opt::<Int64Type>().map(Values::Int),
-                    ValueType::Float64 => array.as_primitive_opt::<Float64Type>().map(Values::Double),
+                    ValueType::Float64 => {
+                        array.as_primitive_opt::<Float64Type>().map(Values::Double)
+                    }
                     ValueType::Boolean => array.as_boolean_opt().map(Values::Bool),
                 }
             }
@@ -162,7 +185,9 @@ impl Source {
 impl<'a> Values<'a> {
     fn get(&self, row: usize) -> Option<Found<'a>> {
         match self {
-            Values::Str(v) => v.is_valid(row).then(|| Found::Str(Cow::Borrowed(v.value(row)))),
+            Values::Str(v) => v
+                .is_valid(row)
+                .then(|| Found::Str(Cow::Borrowed(v.value(row)))),
             Values::Int(v) => v.is_valid(row).then(|| Found::Int(v.value(row))),
             Values::Double(v) => v.is_valid(row).then(|| Found::Double(v.value(row))),
             Values::Bool(v) => v.is_valid(row).then(|| Found::Bool(v.value(row))),

@@ -1,5 +1,5 @@
-//! Converts physical columns to the logical columns of [`crate::column`]. Blocks and tails both use this code, so they
-//! return the same values.
+//! Converts physical columns to the logical columns of [`crate::column`]. Blocks and tails both use
+//! this code, so they return the same values.
 
 mod attribute;
 mod distinct;
@@ -13,7 +13,9 @@ use std::sync::Arc;
 use arrow_array::builder::{ListBuilder, StringBuilder, TimestampNanosecondBuilder};
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Int64Type, TimestampNanosecondType};
-use arrow_array::{Array, ArrayRef, RecordBatch, RecordBatchOptions, StringArray, TimestampNanosecondArray};
+use arrow_array::{
+    Array, ArrayRef, RecordBatch, RecordBatchOptions, StringArray, TimestampNanosecondArray,
+};
 use arrow_schema::{Field, SchemaRef};
 use bonghwa_model::Signal;
 
@@ -33,12 +35,18 @@ pub(crate) struct Arrays {
 
 impl Arrays {
     pub fn get(&self, index: usize) -> Result<&ArrayRef, BlockError> {
-        self.columns.get(index).and_then(Option::as_ref).ok_or_else(|| missing(&index.to_string()))
+        self.columns
+            .get(index)
+            .and_then(Option::as_ref)
+            .ok_or_else(|| missing(&index.to_string()))
     }
 }
 
 pub(crate) fn missing(name: &str) -> BlockError {
-    BlockError::damaged("", format!("column {name} is missing or of an unknown type"))
+    BlockError::damaged(
+        "",
+        format!("column {name} is missing or of an unknown type"),
+    )
 }
 
 /// How one logical column is made.
@@ -51,7 +59,8 @@ enum Output {
     List(usize),
     /// The end of a span, from its start and duration.
     End { start: usize, duration: usize },
-    /// The start times of a series' samples, from either their common start time or the per-sample list.
+    /// The start times of a series' samples, from either their common start time or the per-sample
+    /// list.
     Starts { shared: usize, each: usize },
     /// All attributes as a JSON object.
     Object(ObjectOutput),
@@ -65,23 +74,30 @@ enum Output {
 pub(crate) struct Mapping {
     schema: SchemaRef,
     outputs: Vec<Output>,
-    /// The index of the `times` list, whose length is a series' sample count. Set only if metrics are read as one row
-    /// per sample.
+    /// The index of the `times` list, whose length is a series' sample count. Set only if metrics
+    /// are read as one row per sample.
     times: Option<usize>,
     /// Physical columns that must be read, by index.
     pub needed: BTreeSet<usize>,
 }
 
 impl Mapping {
-    /// Plans how to build the logical columns. `rest_holds` returns whether the `rest` column may hold a key. If not,
-    /// that column is not read.
+    /// Plans how to build the logical columns. `rest_holds` returns whether the `rest` column may
+    /// hold a key. If not, that column is not read.
     pub fn new(
         layout: &Layout,
         columns: &[Column],
         rest_holds: &dyn Fn(Owner, &str) -> bool,
     ) -> Result<Mapping, BlockError> {
-        let by_series = columns.iter().any(|column| matches!(column, Column::List(_)));
-        Self::by_rows(layout, columns, rest_holds, layout.signal != Signal::Metrics || by_series)
+        let by_series = columns
+            .iter()
+            .any(|column| matches!(column, Column::List(_)));
+        Self::by_rows(
+            layout,
+            columns,
+            rest_holds,
+            layout.signal != Signal::Metrics || by_series,
+        )
     }
 
     /// Like `new`, but `as_stored` gives one row per physical row. For metrics, that is a series.
@@ -97,31 +113,53 @@ impl Mapping {
         for column in columns {
             let output = match column {
                 Column::Base(name) => base(layout, name)?,
-                Column::List("start_times") => {
-                    Output::Starts { shared: index("start_time")?, each: index("start_times")? }
-                }
+                Column::List("start_times") => Output::Starts {
+                    shared: index("start_time")?,
+                    each: index("start_times")?,
+                },
                 Column::List(name) => Output::Copy(index(name)?),
-                Column::Attribute { scope, key, value_type } => {
+                Column::Attribute {
+                    scope,
+                    key,
+                    value_type,
+                } => {
                     let owners: &[Owner] = match scope {
                         AttributeScope::Any => &[Owner::Record, Owner::Resource],
                         AttributeScope::Resource => &[Owner::Resource],
                         AttributeScope::Record => &[Owner::Record],
                     };
-                    Output::Attribute(AttributeOutput::new(layout, owners, key, *value_type, rest_holds))
+                    Output::Attribute(AttributeOutput::new(
+                        layout,
+                        owners,
+                        key,
+                        *value_type,
+                        rest_holds,
+                    ))
                 }
             };
             output.needs(&mut needed);
             outputs.push(output);
         }
-        if as_stored && outputs.iter().any(|output| matches!(output, Output::Sample(_))) {
-            return Err(BlockError::Request("rows of series have no columns of single samples: ask for lists".into()));
+        if as_stored
+            && outputs
+                .iter()
+                .any(|output| matches!(output, Output::Sample(_)))
+        {
+            return Err(BlockError::Request(
+                "rows of series have no columns of single samples: ask for lists".into(),
+            ));
         }
         let times = match as_stored {
             true => None,
             false => Some(layout.index("times").ok_or_else(|| missing("times"))?),
         };
         needed.extend(times);
-        Ok(Mapping { schema: schema(layout.signal, columns), outputs, times, needed })
+        Ok(Mapping {
+            schema: schema(layout.signal, columns),
+            outputs,
+            times,
+            needed,
+        })
     }
 
     /// Returns the schema of the logical rows.
@@ -138,20 +176,31 @@ impl Mapping {
         }
     }
 
-    /// Returns the physical columns that become logical columns unchanged, and are used for nothing else.
+    /// Returns the physical columns that become logical columns unchanged, and are used for nothing
+    /// else.
     pub fn only_copied(&self) -> BTreeSet<usize> {
         let mut converted = BTreeSet::new();
-        self.outputs.iter().filter(|output| !output.is_copy()).for_each(|output| output.needs(&mut converted));
+        self.outputs
+            .iter()
+            .filter(|output| !output.is_copy())
+            .for_each(|output| output.needs(&mut converted));
         &self.needed - &converted
     }
 
     /// Makes the logical columns, with one value for each physical row.
     pub fn columns(&self, arrays: &Arrays) -> Result<Vec<ArrayRef>, BlockError> {
-        self.outputs.iter().map(|output| output.build(arrays)).collect()
+        self.outputs
+            .iter()
+            .map(|output| output.build(arrays))
+            .collect()
     }
 
     /// Makes the logical rows. Metric samples outside `range` are left out.
-    pub fn apply(&self, arrays: &Arrays, range: &RangeInclusive<i64>) -> Result<RecordBatch, BlockError> {
+    pub fn apply(
+        &self,
+        arrays: &Arrays,
+        range: &RangeInclusive<i64>,
+    ) -> Result<RecordBatch, BlockError> {
         let expansion = match self.times {
             Some(times) => Some(samples::Expansion::new(arrays.get(times)?, range)?),
             None => None,
@@ -179,7 +228,10 @@ fn base(layout: &Layout, name: &'static str) -> Result<Output, BlockError> {
         "attributes" => Output::Object(ObjectOutput::new(layout, Owner::Record)),
         "trace_id" | "span_id" | "parent_span_id" | "series_id" => Output::Hex(index(name)?),
         "events" | "links" => Output::List(index(name)?),
-        "end_time" => Output::End { start: index("start_time")?, duration: index("duration_ns")? },
+        "end_time" => Output::End {
+            start: index("start_time")?,
+            duration: index("duration_ns")?,
+        },
         _ => match SampleColumn::new(layout, name)? {
             Some(sample) => Output::Sample(sample),
             None => Output::Copy(index(name)?),
@@ -189,7 +241,8 @@ fn base(layout: &Layout, name: &'static str) -> Result<Output, BlockError> {
 
 impl Output {
     fn is_copy(&self) -> bool {
-        matches!(self, Output::Copy(_)) || matches!(self, Output::Attribute(attribute) if attribute.is_copy())
+        matches!(self, Output::Copy(_))
+            || matches!(self, Output::Attribute(attribute) if attribute.is_copy())
     }
 
     fn needs(&self, needed: &mut BTreeSet<usize>) {
@@ -211,8 +264,12 @@ impl Output {
             Output::Copy(index) => Ok(Arc::clone(arrays.get(*index)?)),
             Output::Hex(index) => hex(arrays.get(*index)?),
             Output::List(index) => or_empty_list(arrays.get(*index)?),
-            Output::End { start, duration } => end_time(arrays.get(*start)?, arrays.get(*duration)?),
-            Output::Starts { shared, each } => start_lists(arrays.get(*shared)?, arrays.get(*each)?),
+            Output::End { start, duration } => {
+                end_time(arrays.get(*start)?, arrays.get(*duration)?)
+            }
+            Output::Starts { shared, each } => {
+                start_lists(arrays.get(*shared)?, arrays.get(*each)?)
+            }
             Output::Object(object) => object.build(arrays),
             Output::Attribute(attribute) => attribute.build(arrays),
             Output::Sample(_) => Err(missing("times")),
@@ -223,12 +280,20 @@ impl Output {
 /// Returns the logical list `start_times`.
 pub(crate) fn start_lists(shared: &ArrayRef, each: &ArrayRef) -> Result<ArrayRef, BlockError> {
     let wrong = || missing("start_times");
-    let shared = shared.as_primitive_opt::<TimestampNanosecondType>().ok_or_else(wrong)?;
+    let shared = shared
+        .as_primitive_opt::<TimestampNanosecondType>()
+        .ok_or_else(wrong)?;
     let items = TimestampNanosecondBuilder::new().with_data_type(time_type());
     let mut lists = ListBuilder::new(items).with_field(Field::new("element", time_type(), true));
-    for (shared, each) in shared.iter().zip(each.as_list_opt::<i32>().ok_or_else(wrong)?.iter()) {
+    for (shared, each) in shared
+        .iter()
+        .zip(each.as_list_opt::<i32>().ok_or_else(wrong)?.iter())
+    {
         match each {
-            Some(each) => lists.append_value(each.as_primitive_opt::<TimestampNanosecondType>().ok_or_else(wrong)?),
+            Some(each) => lists.append_value(
+                each.as_primitive_opt::<TimestampNanosecondType>()
+                    .ok_or_else(wrong)?,
+            ),
             None => lists.append_option(shared.map(|start| [Some(start)])),
         }
     }
@@ -237,7 +302,9 @@ pub(crate) fn start_lists(shared: &ArrayRef, each: &ArrayRef) -> Result<ArrayRef
 
 fn hex(ids: &ArrayRef) -> Result<ArrayRef, BlockError> {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    let ids = ids.as_fixed_size_binary_opt().ok_or_else(|| missing("id"))?;
+    let ids = ids
+        .as_fixed_size_binary_opt()
+        .ok_or_else(|| missing("id"))?;
     let width = ids.value_length() as usize;
     let mut out = StringBuilder::with_capacity(ids.len(), ids.len() * width * 2);
     let mut text = String::with_capacity(width * 2);
@@ -261,7 +328,12 @@ fn or_empty_list(texts: &ArrayRef) -> Result<ArrayRef, BlockError> {
     if texts.null_count() == 0 {
         return Ok(Arc::new(texts.clone()));
     }
-    Ok(Arc::new(texts.iter().map(|t| Some(t.unwrap_or("[]"))).collect::<StringArray>()))
+    Ok(Arc::new(
+        texts
+            .iter()
+            .map(|t| Some(t.unwrap_or("[]")))
+            .collect::<StringArray>(),
+    ))
 }
 
 fn text_array(array: &ArrayRef) -> Result<&StringArray, BlockError> {
@@ -269,9 +341,17 @@ fn text_array(array: &ArrayRef) -> Result<&StringArray, BlockError> {
 }
 
 fn end_time(start: &ArrayRef, duration: &ArrayRef) -> Result<ArrayRef, BlockError> {
-    let start = start.as_primitive_opt::<TimestampNanosecondType>().ok_or_else(|| missing("start_time"))?;
-    let duration = duration.as_primitive_opt::<Int64Type>().ok_or_else(|| missing("duration_ns"))?;
-    let ends = start.values().iter().zip(duration.values()).map(|(s, d)| s.wrapping_add(*d));
+    let start = start
+        .as_primitive_opt::<TimestampNanosecondType>()
+        .ok_or_else(|| missing("start_time"))?;
+    let duration = duration
+        .as_primitive_opt::<Int64Type>()
+        .ok_or_else(|| missing("duration_ns"))?;
+    let ends = start
+        .values()
+        .iter()
+        .zip(duration.values())
+        .map(|(s, d)| s.wrapping_add(*d));
     let array: TimestampNanosecondArray = ends.collect::<Vec<i64>>().into();
     Ok(Arc::new(array.with_timezone("UTC")))
 }

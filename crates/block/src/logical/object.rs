@@ -1,5 +1,5 @@
-//! Builds one JSON object, sorted by key, with all attributes of a row. It combines the promoted columns and the `rest`
-//! column.
+//! Builds one JSON object, sorted by key, with all attributes of a row. It combines the promoted
+//! columns and the `rest` column.
 
 use std::sync::Arc;
 
@@ -73,9 +73,17 @@ impl ObjectOutput {
             let mut prefix = Vec::with_capacity(promoted.key.len() + 3);
             json::write_str(&mut prefix, &promoted.key);
             prefix.push(b':');
-            Member { index: promoted.index, value_type: promoted.value_type, key: promoted.key.to_string(), prefix }
+            Member {
+                index: promoted.index,
+                value_type: promoted.value_type,
+                key: promoted.key.to_string(),
+                prefix,
+            }
         });
-        ObjectOutput { members: members.collect(), rest: layout.index(owner.rest()) }
+        ObjectOutput {
+            members: members.collect(),
+            rest: layout.index(owner.rest()),
+        }
     }
 
     pub fn needs(&self) -> impl Iterator<Item = usize> {
@@ -87,7 +95,9 @@ impl ObjectOutput {
         for member in &self.members {
             let array = arrays.get(member.index)?;
             let values = match member.value_type {
-                ValueType::String | ValueType::Variant => array.as_string_opt::<i32>().map(Values::Str),
+                ValueType::String | ValueType::Variant => {
+                    array.as_string_opt::<i32>().map(Values::Str)
+                }
                 ValueType::Int64 => array.as_primitive_opt::<Int64Type>().map(Values::Int),
                 ValueType::Float64 => array.as_primitive_opt::<Float64Type>().map(Values::Double),
                 ValueType::Boolean => array.as_boolean_opt().map(Values::Bool),
@@ -104,10 +114,17 @@ impl ObjectOutput {
             // Rows of one resource are adjacent, so reuse the previous object if nothing changed.
             let repeats = row > 0
                 && members.iter().all(|(_, values)| values.repeats(row))
-                && rest.is_none_or(|r| r.is_valid(row) == r.is_valid(row - 1) && r.value(row) == r.value(row - 1));
+                && rest.is_none_or(|r| {
+                    r.is_valid(row) == r.is_valid(row - 1) && r.value(row) == r.value(row - 1)
+                });
             if !repeats {
                 text.clear();
-                write_row(&mut text, &members, rest.filter(|r| r.is_valid(row)).map(|r| r.value(row)), row);
+                write_row(
+                    &mut text,
+                    &members,
+                    rest.filter(|r| r.is_valid(row)).map(|r| r.value(row)),
+                    row,
+                );
             }
             out.append_value(std::str::from_utf8(&text).map_err(|e| BlockError::damaged("", e))?);
         }
@@ -118,7 +135,10 @@ impl ObjectOutput {
 fn write_row(out: &mut Vec<u8>, members: &[(&Member, Values<'_>)], rest: Option<&str>, row: usize) {
     out.push(b'{');
     let start = out.len();
-    let mut members = members.iter().filter(|(_, values)| values.is_valid(row)).peekable();
+    let mut members = members
+        .iter()
+        .filter(|(_, values)| values.is_valid(row))
+        .peekable();
     let member = |out: &mut Vec<u8>, (member, values): &(&Member, Values<'_>)| {
         if out.len() > start {
             out.push(b',');

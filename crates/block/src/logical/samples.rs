@@ -6,7 +6,8 @@ use std::sync::Arc;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int32Type, Int64Type, TimestampNanosecondType};
 use arrow_array::{
-    Array, ArrayRef, ArrowPrimitiveType, Int32Array, ListArray, PrimitiveArray, StringArray, UInt32Array,
+    Array, ArrayRef, ArrowPrimitiveType, Int32Array, ListArray, PrimitiveArray, StringArray,
+    UInt32Array,
 };
 use bonghwa_model::Signal;
 
@@ -25,8 +26,14 @@ pub(super) struct Expansion {
 impl Expansion {
     pub fn new(times: &ArrayRef, range: &RangeInclusive<i64>) -> Result<Self, BlockError> {
         let times = times.as_list_opt::<i32>().ok_or_else(|| missing("times"))?;
-        let values = times.values().as_primitive_opt::<TimestampNanosecondType>().ok_or_else(|| missing("times"))?;
-        let mut expansion = Expansion { series: Vec::new(), number: Vec::new() };
+        let values = times
+            .values()
+            .as_primitive_opt::<TimestampNanosecondType>()
+            .ok_or_else(|| missing("times"))?;
+        let mut expansion = Expansion {
+            series: Vec::new(),
+            number: Vec::new(),
+        };
         for (row, bounds) in times.value_offsets().windows(2).enumerate() {
             let (start, end) = (bounds[0] as usize, bounds[1] as usize);
             for (number, time) in values.values()[start..end].iter().enumerate() {
@@ -52,25 +59,54 @@ impl Expansion {
     /// Returns each sample's index in a list column, or `None` if its series has no list.
     fn items<'a>(&'a self, list: &'a ListArray) -> impl Iterator<Item = Option<usize>> + 'a {
         let offsets = list.value_offsets();
-        self.series.iter().zip(&self.number).map(move |(row, number)| {
-            let (start, end) = (offsets[*row as usize] as usize, offsets[*row as usize + 1] as usize);
-            let at = start + *number as usize;
-            (list.is_valid(*row as usize) && at < end).then_some(at)
-        })
+        self.series
+            .iter()
+            .zip(&self.number)
+            .map(move |(row, number)| {
+                let (start, end) = (
+                    offsets[*row as usize] as usize,
+                    offsets[*row as usize + 1] as usize,
+                );
+                let at = start + *number as usize;
+                (list.is_valid(*row as usize) && at < end).then_some(at)
+            })
     }
 
-    fn numbers<T: ArrowPrimitiveType>(&self, list: &ArrayRef) -> Result<PrimitiveArray<T>, BlockError> {
-        let list = list.as_list_opt::<i32>().ok_or_else(|| missing("of samples"))?;
-        let values = list.values().as_primitive_opt::<T>().ok_or_else(|| missing("of samples"))?;
-        Ok(self.items(list).map(|at| at.filter(|at| values.is_valid(*at)).map(|at| values.value(at))).collect())
+    fn numbers<T: ArrowPrimitiveType>(
+        &self,
+        list: &ArrayRef,
+    ) -> Result<PrimitiveArray<T>, BlockError> {
+        let list = list
+            .as_list_opt::<i32>()
+            .ok_or_else(|| missing("of samples"))?;
+        let values = list
+            .values()
+            .as_primitive_opt::<T>()
+            .ok_or_else(|| missing("of samples"))?;
+        Ok(self
+            .items(list)
+            .map(|at| {
+                at.filter(|at| values.is_valid(*at))
+                    .map(|at| values.value(at))
+            })
+            .collect())
     }
 
     fn texts(&self, list: &ArrayRef, default: Option<&str>) -> Result<StringArray, BlockError> {
-        let list = list.as_list_opt::<i32>().ok_or_else(|| missing("of samples"))?;
-        let values = list.values().as_string_opt::<i32>().ok_or_else(|| missing("of samples"))?;
+        let list = list
+            .as_list_opt::<i32>()
+            .ok_or_else(|| missing("of samples"))?;
+        let values = list
+            .values()
+            .as_string_opt::<i32>()
+            .ok_or_else(|| missing("of samples"))?;
         Ok(self
             .items(list)
-            .map(|at| at.filter(|at| values.is_valid(*at)).map(|at| values.value(at)).or(default))
+            .map(|at| {
+                at.filter(|at| values.is_valid(*at))
+                    .map(|at| values.value(at))
+                    .or(default)
+            })
             .collect())
     }
 }
@@ -97,14 +133,20 @@ impl SampleColumn {
         let index = |name: &str| layout.index(name).ok_or_else(|| missing(name));
         Ok(Some(match name {
             "time" => SampleColumn::Time(index("times")?),
-            "value" => SampleColumn::Value { values: index("values")?, ints: index("ints")? },
+            "value" => SampleColumn::Value {
+                values: index("values")?,
+                ints: index("ints")?,
+            },
             "value_int" => SampleColumn::Int(index("ints")?),
             "count" => SampleColumn::Count(index("counts")?),
             "sum" => SampleColumn::Sum(index("sums")?),
             "buckets" => SampleColumn::Buckets(index("buckets")?),
             "exemplars" => SampleColumn::Exemplars(index("exemplars")?),
             "flags" => SampleColumn::Flags(index("flags")?),
-            "start_time" => SampleColumn::Start { all: index("start_time")?, each: index("start_times")? },
+            "start_time" => SampleColumn::Start {
+                all: index("start_time")?,
+                each: index("start_times")?,
+            },
             _ => return Ok(None),
         }))
     }
@@ -128,18 +170,31 @@ impl SampleColumn {
                 if ints.null_count() == ints.len() {
                     return Ok(Arc::new(values));
                 }
-                let both = values.iter().zip(ints.iter()).map(|(v, i)| v.or(i.map(|i| i as f64)));
+                let both = values
+                    .iter()
+                    .zip(ints.iter())
+                    .map(|(v, i)| v.or(i.map(|i| i as f64)));
                 Arc::new(both.collect::<PrimitiveArray<Float64Type>>())
             }
             SampleColumn::Int(index) | SampleColumn::Count(index) => {
                 Arc::new(expansion.numbers::<Int64Type>(arrays.get(*index)?)?)
             }
-            SampleColumn::Sum(index) => Arc::new(expansion.numbers::<Float64Type>(arrays.get(*index)?)?),
+            SampleColumn::Sum(index) => {
+                Arc::new(expansion.numbers::<Float64Type>(arrays.get(*index)?)?)
+            }
             SampleColumn::Buckets(index) => Arc::new(expansion.texts(arrays.get(*index)?, None)?),
-            SampleColumn::Exemplars(index) => Arc::new(expansion.texts(arrays.get(*index)?, Some("[]"))?),
+            SampleColumn::Exemplars(index) => {
+                Arc::new(expansion.texts(arrays.get(*index)?, Some("[]"))?)
+            }
             SampleColumn::Flags(index) => {
                 let flags = expansion.numbers::<Int32Type>(arrays.get(*index)?)?;
-                Arc::new(flags.iter().map(Option::unwrap_or_default).map(Some).collect::<Int32Array>())
+                Arc::new(
+                    flags
+                        .iter()
+                        .map(Option::unwrap_or_default)
+                        .map(Some)
+                        .collect::<Int32Array>(),
+                )
             }
             SampleColumn::Start { all, each } => {
                 let all = expansion.repeat(arrays.get(*all)?)?;
@@ -147,7 +202,9 @@ impl SampleColumn {
                 if each.null_count() == each.len() {
                     return Ok(all);
                 }
-                let all = all.as_primitive_opt::<TimestampNanosecondType>().ok_or_else(|| missing("start_time"))?;
+                let all = all
+                    .as_primitive_opt::<TimestampNanosecondType>()
+                    .ok_or_else(|| missing("start_time"))?;
                 let both = all.iter().zip(each.iter()).map(|(a, e)| a.or(e));
                 Arc::new(utc(both.collect()))
             }

@@ -28,29 +28,39 @@ pub(super) struct Cursor {
 
 impl Cursor {
     fn bytes_per_item(&self) -> u64 {
-        self.bytes.checked_div(self.items).unwrap_or(FIRST_GUESS as u64).max(16)
+        self.bytes
+            .checked_div(self.items)
+            .unwrap_or(FIRST_GUESS as u64)
+            .max(16)
     }
 }
 
 impl Merge {
-    /// Returns the next chunk of a window, or `None` at the end. A chunk is unsorted, but all its rows sort before
-    /// those of the next chunk.
+    /// Returns the next chunk of a window, or `None` at the end. A chunk is unsorted, but all its
+    /// rows sort before those of the next chunk.
     pub async fn next(&mut self, rows: &mut WindowRows) -> Result<Option<Chunk>, BlockError> {
         while !rows.cursor.ended {
             let cursor = &mut rows.cursor;
             let items = self.options.chunk_bytes() as u64 / cursor.bytes_per_item();
-            let mut range = KeyRange { from: cursor.from.clone(), to: None };
+            let mut range = KeyRange {
+                from: cursor.from.clone(),
+                to: None,
+            };
             range.to = rows.window.sample.after(range.from.as_ref(), items);
             let mut gathered = Gatherer::new(self.signal);
             for block in self.blocks.clone() {
-                self.gather(&block, &rows.window, &mut range, &mut gathered).await?;
+                self.gather(&block, &rows.window, &mut range, &mut gathered)
+                    .await?;
             }
             cursor.ended = range.to.is_none();
             cursor.from = range.to;
             cursor.items += gathered.batch().rows() as u64;
             cursor.bytes += gathered.heap_bytes() as u64;
             if gathered.batch().rows() > 0 {
-                return Ok(Some(Chunk { gathered, layout: rows.window.layout.clone() }));
+                return Ok(Some(Chunk {
+                    gathered,
+                    layout: rows.window.layout.clone(),
+                }));
             }
         }
         Ok(None)
@@ -65,10 +75,13 @@ impl Merge {
         gathered: &mut Gatherer,
     ) -> Result<(), BlockError> {
         let layout = &block.footer.layout;
-        let mut plan = block.plan(&self.request(predicate(window, range, Order::of_compaction(self.signal)))).await?;
+        let mut plan = block
+            .plan(&self.request(predicate(window, range, Order::of_compaction(self.signal))))
+            .await?;
         if Order::of_compaction(self.signal) == Order::Trace {
             let bound = |key: &Option<Key>, open: [u8; 16]| key.as_ref().map_or(open, |key| key.id);
-            plan = plan.with_ids_between(bound(&range.from, [0; 16])..=bound(&range.to, [0xff; 16]));
+            plan =
+                plan.with_ids_between(bound(&range.from, [0; 16])..=bound(&range.to, [0xff; 16]));
         }
         let needed = (0..layout.schema.fields().len()).collect();
         let view = View::new(self, block)?;
@@ -99,7 +112,11 @@ impl Merge {
 
 /// Returns the predicate that prunes a block to this window and key range.
 fn predicate(window: &Window, range: &KeyRange, order: Order) -> Predicate {
-    let mut predicate = Predicate { min_time: window.start, max_time: window.end, ..Default::default() };
+    let mut predicate = Predicate {
+        min_time: window.start,
+        max_time: window.end,
+        ..Default::default()
+    };
     let mut bound = |column: &'static str, op, text: &str| {
         let (column, value) = (Column::Base(column), Scalar::String(text.to_owned()));
         predicate.comparisons.push(Comparison { column, op, value });
@@ -124,8 +141,8 @@ fn predicate(window: &Window, range: &KeyRange, order: Order) -> Predicate {
     predicate
 }
 
-/// Shortens the range to about half of the gathered rows and drops the others. Returns false if all rows have the same
-/// key.
+/// Shortens the range to about half of the gathered rows and drops the others. Returns false if all
+/// rows have the same key.
 fn halve(gathered: &mut Gatherer, range: &mut KeyRange) -> bool {
     let step = gathered.batch().rows().div_ceil(LOOKED_AT).max(1);
     let mut keys: Vec<Key> = Vec::with_capacity(LOOKED_AT);
@@ -137,7 +154,14 @@ fn halve(gathered: &mut Gatherer, range: &mut KeyRange) -> bool {
     keys.sort_unstable();
     let middle = keys.len() / 2;
     // If the middle key is also the first key, cutting there would leave the first half empty.
-    let Some(cut) = keys.iter().skip(middle).find(|key| Some(*key) > keys.first()).cloned() else { return false };
+    let Some(cut) = keys
+        .iter()
+        .skip(middle)
+        .find(|key| Some(*key) > keys.first())
+        .cloned()
+    else {
+        return false;
+    };
     let mut before = Vec::new();
     each_key(gathered.batch(), |row, key| {
         if key < cut.as_ref() {

@@ -15,13 +15,23 @@ pub(super) struct Key {
 
 impl Key {
     pub fn as_ref(&self) -> KeyRef<'_> {
-        KeyRef { first: &self.first, second: &self.second, id: self.id, time: self.time }
+        KeyRef {
+            first: &self.first,
+            second: &self.second,
+            id: self.id,
+            time: self.time,
+        }
     }
 }
 
 impl From<KeyRef<'_>> for Key {
     fn from(key: KeyRef<'_>) -> Self {
-        Key { first: key.first.to_owned(), second: key.second.to_owned(), id: key.id, time: key.time }
+        Key {
+            first: key.first.to_owned(),
+            second: key.second.to_owned(),
+            id: key.id,
+            time: key.time,
+        }
     }
 }
 
@@ -55,7 +65,11 @@ pub(super) struct Sample {
 
 impl Default for Sample {
     fn default() -> Self {
-        Sample { keys: Vec::new(), stride: 1, seen: 0 }
+        Sample {
+            keys: Vec::new(),
+            stride: 1,
+            seen: 0,
+        }
     }
 }
 
@@ -80,11 +94,13 @@ impl Sample {
         self.keys.sort_unstable();
     }
 
-    /// Returns the sort key that is about `items` log records, spans or samples after `from`. Returns `None` if at most
-    /// that many remain.
+    /// Returns the sort key that is about `items` log records, spans or samples after `from`.
+    /// Returns `None` if at most that many remain.
     pub fn after(&self, from: Option<&Key>, items: u64) -> Option<Key> {
         let start = from.map_or(0, |from| self.keys.partition_point(|key| key < from));
-        let steps = usize::try_from(items / self.stride).unwrap_or(usize::MAX).max(1);
+        let steps = usize::try_from(items / self.stride)
+            .unwrap_or(usize::MAX)
+            .max(1);
         let at = start.checked_add(steps)?;
         let key = self.keys.get(at)?;
         // A range must not be empty.
@@ -100,11 +116,23 @@ impl Sample {
 pub(super) fn each_key<'a>(batch: &'a Batch, mut found: impl FnMut(u32, KeyRef<'a>)) {
     let common = batch.common();
     for (group, range) in common.group_ranges() {
-        let service = common.resources[group.resource as usize].service_name.as_str();
+        let service = common.resources[group.resource as usize]
+            .service_name
+            .as_str();
         for row in range {
             let key = match batch {
-                Batch::Logs(b) => KeyRef { first: service, second: "", id: [0; 16], time: b.time[row] },
-                Batch::Traces(b) => KeyRef { first: "", second: "", id: b.trace_id[row], time: b.start_time[row] },
+                Batch::Logs(b) => KeyRef {
+                    first: service,
+                    second: "",
+                    id: [0; 16],
+                    time: b.time[row],
+                },
+                Batch::Traces(b) => KeyRef {
+                    first: "",
+                    second: "",
+                    id: b.trace_id[row],
+                    time: b.start_time[row],
+                },
                 Batch::Metrics(b) => {
                     let [high, low] = b.series[row];
                     KeyRef {
@@ -125,7 +153,10 @@ mod tests {
     use super::*;
 
     fn key(time: i64) -> Key {
-        Key { time, ..Default::default() }
+        Key {
+            time,
+            ..Default::default()
+        }
     }
 
     #[test]
@@ -148,7 +179,9 @@ mod tests {
     #[test]
     fn equal_keys_stay_together() {
         let mut sample = Sample::default();
-        [3, 3, 3, 3, 5].iter().for_each(|time| sample.add(key(*time).as_ref()));
+        [3, 3, 3, 3, 5]
+            .iter()
+            .for_each(|time| sample.add(key(*time).as_ref()));
         sample.sort();
         assert_eq!(sample.after(None, 2), Some(key(3)));
         assert_eq!(sample.after(Some(&key(3)), 2), Some(key(5)));

@@ -1,9 +1,10 @@
 //! Merges one tenant's rows from any number of blocks into compacted order, with bounded memory.
 //!
-//! First, [`Merge::survey`] reads the keys and attributes of all rows. It counts the rows in each time window, chooses
-//! the attributes that get columns, and samples the keys. Then each window is read in [`Chunk`]s. A chunk is a key
-//! range small enough to sort in memory. Every block is scanned for that range, which takes only a few granules if the
-//! block is sorted. So the number of input blocks is unlimited, and they need not be sorted.
+//! First, [`Merge::survey`] reads the keys and attributes of all rows. It counts the rows in each
+//! time window, chooses the attributes that get columns, and samples the keys. Then each window is
+//! read in [`Chunk`]s. A chunk is a key range small enough to sort in memory. Every block is
+//! scanned for that range, which takes only a few granules if the block is sorted. So the number of
+//! input blocks is unlimited, and they need not be sorted.
 
 mod gather;
 mod key;
@@ -31,13 +32,14 @@ pub struct MergeOptions {
     pub write: WriteOptions,
     /// Bytes that a merge may hold in memory, its output included.
     pub memory_bytes: usize,
-    /// The length of a time window in nanoseconds. Output blocks are split at its multiples, counted from 1970.
+    /// The length of a time window in nanoseconds. Output blocks are split at its multiples,
+    /// counted from 1970.
     pub window_nanos: i64,
 }
 
 impl MergeOptions {
-    /// Returns the memory budget for gathered rows. Sorting and encoding need about as much again, and the remainder is
-    /// for the output object.
+    /// Returns the memory budget for gathered rows. Sorting and encoding need about as much again,
+    /// and the remainder is for the output object.
     fn chunk_bytes(&self) -> usize {
         (self.memory_bytes / 3).max(1 << 16)
     }
@@ -85,7 +87,14 @@ impl Merge {
         removals: Removals,
         options: MergeOptions,
     ) -> Self {
-        Merge { signal, tenant, blocks, removals, options, peak: 0 }
+        Merge {
+            signal,
+            tenant,
+            blocks,
+            removals,
+            options,
+            peak: 0,
+        }
     }
 
     /// Returns the peak size of the rows in memory, as counted by the merge.
@@ -95,7 +104,10 @@ impl Merge {
 
     /// Starts reading the rows of a time window.
     pub fn window(&self, window: Window) -> WindowRows {
-        WindowRows { cursor: Cursor::default(), window }
+        WindowRows {
+            cursor: Cursor::default(),
+            window,
+        }
     }
 }
 

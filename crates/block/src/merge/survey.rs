@@ -1,4 +1,5 @@
-//! The first pass of a merge: counts the rows of each window, collects their attributes, and samples keys.
+//! The first pass of a merge: counts the rows of each window, collects their attributes, and
+//! samples keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -56,10 +57,14 @@ impl Merge {
             let plan = block.plan(&self.request(Predicate::default())).await?;
             let mut stream = block.arrays(&plan, &needed)?;
             while let Some(arrays) = stream.try_next().await? {
-                let items = Items::new(&block.footer.layout, &arrays).map_err(|e| e.at(&block.path))?;
-                let stays = view.stays(&arrays, items.len()).map_err(|e| e.at(&block.path))?;
+                let items =
+                    Items::new(&block.footer.layout, &arrays).map_err(|e| e.at(&block.path))?;
+                let stays = view
+                    .stays(&arrays, items.len())
+                    .map_err(|e| e.at(&block.path))?;
                 removed += stays.iter().filter(|stays| !**stays).count() as u64;
-                self.look(&mut windows, block, &arrays, &items, &stays).map_err(|e| e.at(&block.path))?;
+                self.look(&mut windows, block, &arrays, &items, &stays)
+                    .map_err(|e| e.at(&block.path))?;
             }
         }
         let kept = windows.values().map(|seen| seen.items).sum();
@@ -67,9 +72,19 @@ impl Merge {
             seen.sample.sort();
             let end = start.saturating_add(self.options.window_nanos - 1);
             let layout = Arc::new(Layout::choose(self.signal, &seen.describer));
-            Window { start, end, items: seen.items, layout, sample: seen.sample }
+            Window {
+                start,
+                end,
+                items: seen.items,
+                layout,
+                sample: seen.sample,
+            }
         });
-        Ok(Survey { windows: windows.collect(), kept, removed })
+        Ok(Survey {
+            windows: windows.collect(),
+            kept,
+            removed,
+        })
     }
 
     fn look(
@@ -89,12 +104,14 @@ impl Merge {
             for row in 0..items.rows() {
                 let mut head = true;
                 for item in items.of_row(row) {
-                    if left[item] && window_start(items.time(item), self.options.window_nanos) == start {
+                    if left[item]
+                        && window_start(items.time(item), self.options.window_nanos) == start
+                    {
                         left[item] = false;
                         seen.items += 1;
                         seen.sample.add(items.key(row, item));
-                        // All samples of a series have the same attributes, so count the attributes only for the first
-                        // sample.
+                        // All samples of a series have the same attributes, so count the attributes
+                        // only for the first sample.
                         heads[item] = std::mem::take(&mut head) || self.signal != Signal::Metrics;
                     }
                 }
@@ -107,21 +124,28 @@ impl Merge {
     }
 
     pub(super) fn request(&self, predicate: Predicate) -> ScanRequest {
-        ScanRequest { tenant: self.tenant.clone(), columns: Vec::new(), predicate }
+        ScanRequest {
+            tenant: self.tenant.clone(),
+            columns: Vec::new(),
+            predicate,
+        }
     }
 }
 
 /// Returns the start of the window that contains `time`.
 fn window_start(time: i64, window: i64) -> i64 {
     // The earliest window is clamped to the minimum timestamp.
-    time.checked_sub(time.rem_euclid(window)).unwrap_or(i64::MIN)
+    time.checked_sub(time.rem_euclid(window))
+        .unwrap_or(i64::MIN)
 }
 
 /// Returns the attribute and service columns, which determine the layout.
 fn attribute_columns(layout: &Layout) -> Vec<usize> {
     let fixed = ["service_name", Owner::Resource.rest(), Owner::Record.rest()];
     let fixed = fixed.iter().filter_map(|name| layout.index(name));
-    fixed.chain(layout.promoted.iter().map(|promoted| promoted.index)).collect()
+    fixed
+        .chain(layout.promoted.iter().map(|promoted| promoted.index))
+        .collect()
 }
 
 /// Reads the columns of one block that are needed to apply deletes and retention.
@@ -136,14 +160,28 @@ impl<'a> View<'a> {
     pub fn new(merge: &'a Merge, block: &BlockReader) -> Result<Self, BlockError> {
         let layout = &block.footer.layout;
         // Values of any type are read as text. Promoted attributes come from their own columns.
-        let mapping = Mapping::new(layout, merge.removals.columns(), &|_, _| true).map_err(|e| e.at(&block.path))?;
-        let keys = key_columns(layout.signal).iter().filter_map(|name| layout.index(name)).collect();
-        Ok(View { merge, mapping, keys, carried_out: block.deletes_through() })
+        let mapping = Mapping::new(layout, merge.removals.columns(), &|_, _| true)
+            .map_err(|e| e.at(&block.path))?;
+        let keys = key_columns(layout.signal)
+            .iter()
+            .filter_map(|name| layout.index(name))
+            .collect();
+        Ok(View {
+            merge,
+            mapping,
+            keys,
+            carried_out: block.deletes_through(),
+        })
     }
 
     /// Returns the given physical columns plus those needed for sort keys and removals.
     pub fn with(&self, columns: impl IntoIterator<Item = usize>) -> BTreeSet<usize> {
-        self.keys.iter().chain(&self.mapping.needed).copied().chain(columns).collect()
+        self.keys
+            .iter()
+            .chain(&self.mapping.needed)
+            .copied()
+            .chain(columns)
+            .collect()
     }
 
     /// Returns, for each log record, span or sample, whether the merge keeps it.
@@ -152,7 +190,10 @@ impl<'a> View<'a> {
             return Ok(vec![true; items]);
         }
         let shown = self.mapping.apply(arrays, &(i64::MIN..=i64::MAX))?;
-        let stays = self.merge.removals.stays(shown.columns(), items, self.carried_out)?;
+        let stays = self
+            .merge
+            .removals
+            .stays(shown.columns(), items, self.carried_out)?;
         Ok((0..items).map(|item| stays.value(item)).collect())
     }
 }

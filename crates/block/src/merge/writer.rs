@@ -37,17 +37,29 @@ pub struct MergeWriter {
 
 impl MergeWriter {
     /// Creates a writer for the rows of a window.
-    pub fn new(tenant: TenantId, rows: &WindowRows, options: &MergeOptions) -> Result<Self, BlockError> {
+    pub fn new(
+        tenant: TenantId,
+        rows: &WindowRows,
+        options: &MergeOptions,
+    ) -> Result<Self, BlockError> {
         let layout = rows.window.layout.clone();
         let order = Order::of_compaction(layout.signal);
         let writer = BlockWriter::new((*layout).clone(), order, &options.write)?;
-        Ok(MergeWriter { writer, layout, tenant, describer: Describer::default(), rows: 0 })
+        Ok(MergeWriter {
+            writer,
+            layout,
+            tenant,
+            describer: Describer::default(),
+            rows: 0,
+        })
     }
 
     /// Sorts and encodes the rows of a chunk. CPU-bound: call it where blocking is allowed.
     pub fn write(&mut self, chunk: Chunk) -> Result<(), BlockError> {
         if !std::sync::Arc::ptr_eq(&chunk.layout, &self.layout) {
-            return Err(BlockError::Request("a chunk came to the writer of another window".into()));
+            return Err(BlockError::Request(
+                "a chunk came to the writer of another window".into(),
+            ));
         }
         let batch = chunk.gathered.into_batch();
         self.describer.add(&batch);
@@ -74,7 +86,13 @@ impl MergeWriter {
 
     /// Finishes the block. The returned catalog entry does not include the block's origin.
     pub fn finish(self, of: BlockOrigin) -> Result<EncodedBlock, BlockError> {
-        let BlockOrigin { path, level, origin, deletes_through, retention_rules } = of;
+        let BlockOrigin {
+            path,
+            level,
+            origin,
+            deletes_through,
+            retention_rules,
+        } = of;
         let mut rows = self.describer.finish(&self.tenant);
         rows.rows = self.rows;
         rows.row_groups = (0..self.writer.row_groups()).collect();

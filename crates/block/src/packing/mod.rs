@@ -1,5 +1,5 @@
-//! The storage format of samples. In memory, samples are lists of times and values. Regular times and short decimals
-//! take much less space when stored as small integers:
+//! The storage format of samples. In memory, samples are lists of times and values. Regular times
+//! and short decimals take much less space when stored as small integers:
 //!
 //! | Physical list | Stored as | Read as |
 //! |---|---|---|
@@ -8,8 +8,8 @@
 //! | `values` | `numbers`, where the row has a `number_scale` | `numbers[i] / 10^number_scale` |
 //! | | `floats` | `floats[i]`, where `numbers[i]` is null |
 //!
-//! `i` counts a row's samples from 0. Nothing is rounded: a value is written as a decimal only where reading it gives
-//! the same bits. Blocks of version 1 store the lists unpacked.
+//! `i` counts a row's samples from 0. Nothing is rounded: a value is written as a decimal only
+//! where reading it gives the same bits. Blocks of version 1 store the lists unpacked.
 
 mod numbers;
 mod times;
@@ -50,7 +50,10 @@ pub(crate) fn stored(physical: &Schema) -> SchemaRef {
 }
 
 /// Converts in-memory columns to stored columns. Both are in schema order.
-pub(crate) fn pack(physical: &Schema, columns: Vec<PhysicalColumn>) -> Result<Vec<PhysicalColumn>, BlockError> {
+pub(crate) fn pack(
+    physical: &Schema,
+    columns: Vec<PhysicalColumn>,
+) -> Result<Vec<PhysicalColumn>, BlockError> {
     if physical.index_of("times").is_err() {
         return Ok(columns);
     }
@@ -67,7 +70,10 @@ pub(crate) fn pack(physical: &Schema, columns: Vec<PhysicalColumn>) -> Result<Ve
         match field.name().as_str() {
             "times" => packed.extend([plain(step.clone()), plain(offsets.clone())]),
             "values" => packed.push(plain(numbers.floats.clone())),
-            "ints" => packed.extend([plain(numbers.scales.clone()), plain(numbers.numbers.clone())]),
+            "ints" => packed.extend([
+                plain(numbers.scales.clone()),
+                plain(numbers.numbers.clone()),
+            ]),
             _ => packed.push(column),
         }
     }
@@ -96,7 +102,8 @@ pub(crate) struct Packed {
 }
 
 impl Packed {
-    /// Returns the schema with the unpacked lists appended, and the packed columns if the block has any.
+    /// Returns the schema with the unpacked lists appended, and the packed columns if the block has
+    /// any.
     pub fn of(stored: SchemaRef) -> (SchemaRef, Option<Packed>) {
         let index = |name: &str| stored.index_of(name).ok();
         let first = stored.fields().len();
@@ -124,8 +131,8 @@ impl Packed {
         (Arc::new(Schema::new(fields)), packed)
     }
 
-    /// Returns the columns needed to decode numeric samples: first time, step, offsets, scale, numbers, floats, flags,
-    /// start times.
+    /// Returns the columns needed to decode numeric samples: first time, step, offsets, scale,
+    /// numbers, floats, flags, start times.
     pub fn columns(&self) -> [usize; 9] {
         [
             self.min_time,
@@ -154,7 +161,8 @@ impl Packed {
     /// Unpacks the needed lists.
     pub fn unpack(&self, arrays: &mut Arrays, needed: &BTreeSet<usize>) -> Result<(), BlockError> {
         if needed.contains(&self.times) {
-            let [first, step, offsets] = [self.min_time, self.step, self.offsets].map(|index| arrays.get(index));
+            let [first, step, offsets] =
+                [self.min_time, self.step, self.offsets].map(|index| arrays.get(index));
             let times = times::unpack(first?, step?, list(offsets?)?)?;
             arrays.columns[self.times] = Some(Arc::new(times));
         }
@@ -163,7 +171,9 @@ impl Packed {
             let scales = numbers::Scales::new(arrays.get(self.scale)?)?;
             let numbers = list(arrays.get(self.numbers)?)?;
             let ints = ints.then(|| scales.ints(numbers)).transpose()?;
-            let values = values.then(|| scales.values(numbers, list(arrays.get(self.floats)?)?)).transpose()?;
+            let values = values
+                .then(|| scales.values(numbers, list(arrays.get(self.floats)?)?))
+                .transpose()?;
             for (index, list) in [(self.ints, ints), (self.values, values)] {
                 if let Some(list) = list {
                     arrays.columns[index] = Some(Arc::new(list));
@@ -175,7 +185,9 @@ impl Packed {
 }
 
 fn list(array: &ArrayRef) -> Result<&ListArray, BlockError> {
-    array.as_list_opt::<i32>().ok_or_else(|| missing("of samples"))
+    array
+        .as_list_opt::<i32>()
+        .ok_or_else(|| missing("of samples"))
 }
 
 /// Returns the range of a row's items in a list. Empty if the row has no list.

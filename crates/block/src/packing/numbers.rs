@@ -14,8 +14,8 @@ use crate::logical::missing;
 
 /// Exact powers of ten, up to the maximum number of decimal places.
 pub(crate) const POWERS: [f64; 10] = [1e0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9];
-/// A row is stored as decimals if at most one in this many values is not a decimal. The usual exception is the stale
-/// marker at the end.
+/// A row is stored as decimals if at most one in this many values is not a decimal. The usual
+/// exception is the stale marker at the end.
 const EXCEPTIONS: usize = 8;
 /// A float represents integers exactly up to this value.
 const MOST: u64 = 1 << 53;
@@ -31,8 +31,14 @@ pub(super) struct Packed {
 }
 
 pub(super) fn pack(values: &ListArray, ints: &ListArray) -> Result<Packed, BlockError> {
-    let of_values = values.values().as_primitive_opt::<Float64Type>().ok_or_else(|| missing("values"))?;
-    let of_ints = ints.values().as_primitive_opt::<Int64Type>().ok_or_else(|| missing("ints"))?;
+    let of_values = values
+        .values()
+        .as_primitive_opt::<Float64Type>()
+        .ok_or_else(|| missing("values"))?;
+    let of_ints = ints
+        .values()
+        .as_primitive_opt::<Int64Type>()
+        .ok_or_else(|| missing("ints"))?;
     let rows = values.len();
     let mut scales = Vec::with_capacity(rows);
     let mut numbers = Lists::<Int64Type>::new(rows);
@@ -53,17 +59,26 @@ pub(super) fn pack(values: &ListArray, ints: &ListArray) -> Result<Packed, Block
         let decimal = |at: usize| value(at).and_then(|value| decimal(value, scale));
         let absent = numbers.absent.len();
         numbers.push(of_row.clone().map(decimal));
-        if numbers.absent.len() > absent && of_row.clone().any(|at| value(at).is_some() && decimal(at).is_none()) {
+        if numbers.absent.len() > absent
+            && of_row
+                .clone()
+                .any(|at| value(at).is_some() && decimal(at).is_none())
+        {
             floats.push(of_row.map(|at| value(at).filter(|_| decimal(at).is_none())));
         } else {
             floats.push_none();
         }
         scales.push(Some(scale as i32));
     }
-    Ok(Packed { scales: scales.into(), numbers: numbers.finish()?, floats: floats.finish()? })
+    Ok(Packed {
+        scales: scales.into(),
+        numbers: numbers.finish()?,
+        floats: floats.finish()?,
+    })
 }
 
-/// Returns the number of decimal places for a row, or `None` unless nearly all its values are short decimals.
+/// Returns the number of decimal places for a row, or `None` unless nearly all its values are short
+/// decimals.
 fn scale(values: &PrimitiveArray<Float64Type>, row: std::ops::Range<usize>) -> Option<usize> {
     let allowed = row.len() / EXCEPTIONS;
     let (mut scale, mut exceptions, mut decimals) = (0, 0, 0);
@@ -86,7 +101,8 @@ fn decimal(value: f64, scale: usize) -> Option<i64> {
     // Simple rounding is enough, because the round trip is checked below.
     let number = (value * POWERS[scale] + 0.5f64.copysign(value)) as i64;
     // An integer cannot represent -0.0.
-    let same = number.unsigned_abs() < MOST && (number as f64 / POWERS[scale]).to_bits() == value.to_bits();
+    let same = number.unsigned_abs() < MOST
+        && (number as f64 / POWERS[scale]).to_bits() == value.to_bits();
     same.then_some(number)
 }
 
@@ -95,25 +111,38 @@ pub(super) struct Scales<'a>(&'a Int32Array);
 
 impl<'a> Scales<'a> {
     pub fn new(array: &'a ArrayRef) -> Result<Self, BlockError> {
-        let scales = array.as_primitive_opt::<Int32Type>().ok_or_else(|| missing(SCALE))?;
-        match scales.iter().flatten().find(|scale| !(0..POWERS.len() as i32).contains(scale)) {
-            Some(scale) => {
-                Err(BlockError::damaged("", format!("{SCALE} {scale} is none of 0 to {}", POWERS.len() - 1)))
-            }
+        let scales = array
+            .as_primitive_opt::<Int32Type>()
+            .ok_or_else(|| missing(SCALE))?;
+        match scales
+            .iter()
+            .flatten()
+            .find(|scale| !(0..POWERS.len() as i32).contains(scale))
+        {
+            Some(scale) => Err(BlockError::damaged(
+                "",
+                format!("{SCALE} {scale} is none of 0 to {}", POWERS.len() - 1),
+            )),
             None => Ok(Scales(scales)),
         }
     }
 
     fn get(&self, row: usize) -> Option<f64> {
-        self.0.is_valid(row).then(|| POWERS[self.0.value(row) as usize])
+        self.0
+            .is_valid(row)
+            .then(|| POWERS[self.0.value(row) as usize])
     }
 
-    /// Returns the values of the rows that hold integers. These are the rows without a decimal scale.
+    /// Returns the values of the rows that hold integers. These are the rows without a decimal
+    /// scale.
     pub fn ints(&self, numbers: &ListArray) -> Result<ListArray, BlockError> {
         if self.0.null_count() == self.0.len() {
             return Ok(numbers.clone());
         }
-        let items = numbers.values().as_primitive_opt::<Int64Type>().ok_or_else(|| missing("numbers"))?;
+        let items = numbers
+            .values()
+            .as_primitive_opt::<Int64Type>()
+            .ok_or_else(|| missing("numbers"))?;
         let mut ints = Lists::<Int64Type>::new(numbers.len());
         for row in 0..numbers.len() {
             match self.get(row) {
@@ -129,8 +158,14 @@ impl<'a> Scales<'a> {
         if self.0.null_count() == self.0.len() {
             return Ok(floats.clone());
         }
-        let of_numbers = numbers.values().as_primitive_opt::<Int64Type>().ok_or_else(|| missing("numbers"))?;
-        let of_floats = floats.values().as_primitive_opt::<Float64Type>().ok_or_else(|| missing("floats"))?;
+        let of_numbers = numbers
+            .values()
+            .as_primitive_opt::<Int64Type>()
+            .ok_or_else(|| missing("numbers"))?;
+        let of_floats = floats
+            .values()
+            .as_primitive_opt::<Float64Type>()
+            .ok_or_else(|| missing("floats"))?;
         let mut values = Lists::<Float64Type>::new(numbers.len());
         values.items.reserve(of_numbers.len() + of_floats.len());
         for row in 0..numbers.len() {
@@ -140,15 +175,23 @@ impl<'a> Scales<'a> {
                 continue;
             };
             if of_numbers.null_count() == 0 {
-                values.items.extend(of_numbers.values()[of_row].iter().map(|number| *number as f64 / power));
+                values.items.extend(
+                    of_numbers.values()[of_row]
+                        .iter()
+                        .map(|number| *number as f64 / power),
+                );
                 values.end();
                 continue;
             }
-            let float = |at: usize| (at < floats_of_row.end && of_floats.is_valid(at)).then(|| of_floats.value(at));
-            values.push(of_row.clone().enumerate().map(|(nth, at)| match of_numbers.is_valid(at) {
-                true => Some(of_numbers.value(at) as f64 / power),
-                false => float(floats_of_row.start + nth),
-            }));
+            let float = |at: usize| {
+                (at < floats_of_row.end && of_floats.is_valid(at)).then(|| of_floats.value(at))
+            };
+            values.push(of_row.clone().enumerate().map(
+                |(nth, at)| match of_numbers.is_valid(at) {
+                    true => Some(of_numbers.value(at) as f64 / power),
+                    false => float(floats_of_row.start + nth),
+                },
+            ));
         }
         values.finish()
     }
@@ -167,7 +210,12 @@ impl<T: ArrowPrimitiveType> Lists<T> {
     fn new(rows: usize) -> Self {
         let mut ends = Vec::with_capacity(rows + 1);
         ends.push(0);
-        Lists { items: Vec::new(), absent: Vec::new(), ends, valid: BooleanBufferBuilder::new(rows) }
+        Lists {
+            items: Vec::new(),
+            absent: Vec::new(),
+            ends,
+            valid: BooleanBufferBuilder::new(rows),
+        }
     }
 
     /// Appends a row that has no list.
@@ -199,8 +247,12 @@ impl<T: ArrowPrimitiveType> Lists<T> {
         }
         if items.null_count() > 0 {
             let first = self.items.len();
-            self.absent
-                .extend(row.clone().enumerate().filter(|(_, at)| items.is_null(*at)).map(|(nth, _)| first + nth));
+            self.absent.extend(
+                row.clone()
+                    .enumerate()
+                    .filter(|(_, at)| items.is_null(*at))
+                    .map(|(nth, _)| first + nth),
+            );
         }
         self.items.extend_from_slice(&items.values()[row]);
         self.end();
@@ -213,7 +265,10 @@ impl<T: ArrowPrimitiveType> Lists<T> {
             self.absent.iter().for_each(|at| valid.set_bit(*at, false));
             NullBuffer::new(valid.finish())
         });
-        let items: ArrayRef = Arc::new(PrimitiveArray::<T>::new(ScalarBuffer::from(self.items), nulls));
+        let items: ArrayRef = Arc::new(PrimitiveArray::<T>::new(
+            ScalarBuffer::from(self.items),
+            nulls,
+        ));
         let field = Arc::new(Field::new("element", items.data_type().clone(), true));
         let rows = NullBuffer::new(self.valid.finish());
         let rows = (rows.null_count() > 0).then_some(rows);
@@ -243,10 +298,31 @@ mod tests {
     #[test]
     fn every_value_comes_back_to_the_bit() {
         let stale = f64::from_bits(0x7ff0_0000_0000_0002);
-        let decimals: Vec<Option<f64>> = (0..100).map(|n| Some(f64::from(n * 7919 % 1000) / 100.0)).collect();
+        let decimals: Vec<Option<f64>> = (0..100)
+            .map(|n| Some(f64::from(n * 7919 % 1000) / 100.0))
+            .collect();
         let ended: Vec<Option<f64>> = decimals.iter().copied().chain([Some(stale)]).collect();
-        let odd = [0.1 + 0.2, f64::MAX, -0.0, f64::INFINITY, f64::NAN, 1e300, 5e-324].map(Some);
-        let mixed = [Some(1.5), None, Some(-0.0), Some(-3.25), None, None, None, None, Some(2.0)];
+        let odd = [
+            0.1 + 0.2,
+            f64::MAX,
+            -0.0,
+            f64::INFINITY,
+            f64::NAN,
+            1e300,
+            5e-324,
+        ]
+        .map(Some);
+        let mixed = [
+            Some(1.5),
+            None,
+            Some(-0.0),
+            Some(-3.25),
+            None,
+            None,
+            None,
+            None,
+            Some(2.0),
+        ];
         let with_ints = [Some(2.5), None];
         let ints = [None, Some(i64::MIN)];
         let rows: [(Row<'_, f64>, Row<'_, i64>, Option<i32>); 7] = [
@@ -261,7 +337,10 @@ mod tests {
         let values = lists::<Float64Type>(&rows.map(|row| row.0));
         let ints = lists::<Int64Type>(&rows.map(|row| row.1));
         let packed = pack(&values, &ints).unwrap();
-        assert_eq!(packed.scales, Int32Array::from(rows.map(|row| row.2).to_vec()));
+        assert_eq!(
+            packed.scales,
+            Int32Array::from(rows.map(|row| row.2).to_vec())
+        );
         let scales: ArrayRef = Arc::new(packed.scales);
         let scales = Scales::new(&scales).unwrap();
         assert_eq!(scales.ints(&packed.numbers).unwrap(), ints);
@@ -269,7 +348,11 @@ mod tests {
         assert_eq!(back.offsets(), values.offsets());
         assert_eq!(back.nulls(), values.nulls());
         let bits = |list: &ListArray| -> Vec<Option<u64>> {
-            list.values().as_primitive::<Float64Type>().iter().map(|value| value.map(f64::to_bits)).collect()
+            list.values()
+                .as_primitive::<Float64Type>()
+                .iter()
+                .map(|value| value.map(f64::to_bits))
+                .collect()
         };
         assert_eq!(bits(&back), bits(&values));
         // A single non-decimal value does not force the whole row to be stored as floats.

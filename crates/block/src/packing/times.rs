@@ -22,7 +22,10 @@ pub(super) fn step_field() -> Field {
 
 /// Splits each row's times into a regular step and an offset per sample.
 pub(super) fn pack(times: &ListArray) -> Result<(Int64Array, ListArray), BlockError> {
-    let items = times.values().as_primitive_opt::<TimestampNanosecondType>().ok_or_else(|| missing("times"))?;
+    let items = times
+        .values()
+        .as_primitive_opt::<TimestampNanosecondType>()
+        .ok_or_else(|| missing("times"))?;
     let mut offsets = items.values().to_vec();
     let mut scratch = Vec::new();
     let mut steps = Vec::with_capacity(times.len());
@@ -40,8 +43,8 @@ pub(super) fn pack(times: &ListArray) -> Result<(Int64Array, ListArray), BlockEr
     Ok((steps.into(), with_items(times, Arc::new(items))?))
 }
 
-/// Returns the typical sample interval of a series. It rounds the median interval to the unit that leaves the least
-/// drift at the last sample. On a tie, the coarsest unit wins.
+/// Returns the typical sample interval of a series. It rounds the median interval to the unit that
+/// leaves the least drift at the last sample. On a tie, the coarsest unit wins.
 fn step(times: &[i64], distances: &mut Vec<i64>) -> i64 {
     distances.clear();
     distances.extend(times.windows(2).map(|pair| pair[1].wrapping_sub(pair[0])));
@@ -53,18 +56,36 @@ fn step(times: &[i64], distances: &mut Vec<i64>) -> i64 {
     let (first, last) = (times[0], times[times.len() - 1]);
     let astray = |step: i64| {
         // Samples may be missing, so ignore any drift by a whole number of steps.
-        let rest = last.wrapping_sub(first).checked_rem_euclid(step).unwrap_or(i64::MAX);
+        let rest = last
+            .wrapping_sub(first)
+            .checked_rem_euclid(step)
+            .unwrap_or(i64::MAX);
         rest.min(step.wrapping_sub(rest))
     };
     let rounded = UNITS.map(|unit| (median.saturating_add(unit / 2)) / unit * unit);
-    rounded.into_iter().filter(|step| *step > 0).min_by_key(|step| astray(*step)).unwrap_or(0)
+    rounded
+        .into_iter()
+        .filter(|step| *step > 0)
+        .min_by_key(|step| astray(*step))
+        .unwrap_or(0)
 }
 
 /// Restores each row's times from its first time, step and offsets.
-pub(super) fn unpack(first: &ArrayRef, steps: &ArrayRef, offsets: &ListArray) -> Result<ListArray, BlockError> {
-    let first = first.as_primitive_opt::<TimestampNanosecondType>().ok_or_else(|| missing("min_time"))?;
-    let steps = steps.as_primitive_opt::<Int64Type>().ok_or_else(|| missing(TIME_STEP))?;
-    let items = offsets.values().as_primitive_opt::<Int64Type>().ok_or_else(|| missing("time_offsets"))?;
+pub(super) fn unpack(
+    first: &ArrayRef,
+    steps: &ArrayRef,
+    offsets: &ListArray,
+) -> Result<ListArray, BlockError> {
+    let first = first
+        .as_primitive_opt::<TimestampNanosecondType>()
+        .ok_or_else(|| missing("min_time"))?;
+    let steps = steps
+        .as_primitive_opt::<Int64Type>()
+        .ok_or_else(|| missing(TIME_STEP))?;
+    let items = offsets
+        .values()
+        .as_primitive_opt::<Int64Type>()
+        .ok_or_else(|| missing("time_offsets"))?;
     let mut times = items.values().to_vec();
     for row in 0..offsets.len() {
         let (step, mut expected) = (steps.value(row), first.value(row));
@@ -73,14 +94,18 @@ pub(super) fn unpack(first: &ArrayRef, steps: &ArrayRef, offsets: &ListArray) ->
             expected = expected.wrapping_add(step);
         }
     }
-    let times = PrimitiveArray::<TimestampNanosecondType>::new(ScalarBuffer::from(times), items.nulls().cloned());
+    let times = PrimitiveArray::<TimestampNanosecondType>::new(
+        ScalarBuffer::from(times),
+        items.nulls().cloned(),
+    );
     with_items(offsets, Arc::new(times.with_data_type(time_type())))
 }
 
 /// Returns a list column with the same row boundaries as `list`, but with these items.
 fn with_items(list: &ListArray, items: ArrayRef) -> Result<ListArray, BlockError> {
     let field = Arc::new(Field::new("element", items.data_type().clone(), true));
-    ListArray::try_new(field, list.offsets().clone(), items, list.nulls().cloned()).map_err(BlockError::write)
+    ListArray::try_new(field, list.offsets().clone(), items, list.nulls().cloned())
+        .map_err(BlockError::write)
 }
 
 #[cfg(test)]
@@ -95,10 +120,16 @@ mod tests {
     fn steps_are_what_times_keep_to() {
         const MS: i64 = 1_000_000;
         let jitter = |i: i64| i * 7919 % 31 * MS;
-        assert_eq!(step_of((0..200).map(|i| i * 15_000 * MS + jitter(i))), 15_000 * MS);
+        assert_eq!(
+            step_of((0..200).map(|i| i * 15_000 * MS + jitter(i))),
+            15_000 * MS
+        );
         // Some samples are missing.
         let kept = (0..200).filter(|i| i % 50 != 3 && !(100..110).contains(i));
-        assert_eq!(step_of(kept.map(|i| i * 15_000 * MS + jitter(i))), 15_000 * MS);
+        assert_eq!(
+            step_of(kept.map(|i| i * 15_000 * MS + jitter(i))),
+            15_000 * MS
+        );
         assert_eq!(step_of((0..50).map(|i| i * 250 * MS)), 250 * MS);
         assert_eq!(step_of((0..50).map(|i| i * 333)), 333);
         // Equal times, a single time, no times, and times as far apart as possible.

@@ -5,19 +5,27 @@ use super::object::ObjectReader;
 use super::plan::PlannedRowGroup;
 use crate::BlockError;
 use crate::index::grams::slots_of;
-use crate::index::{Directory, FilterKind, LINE, candidates, hash_token, hash_trace_id, line_of, tokens, traces};
+use crate::index::{
+    Directory, FilterKind, LINE, candidates, hash_token, hash_trace_id, line_of, tokens, traces,
+};
 
-/// The maximum number of grams that one query looks up in a block. Needles beyond this limit are not used for pruning.
+/// The maximum number of grams that one query looks up in a block. Needles beyond this limit are
+/// not used for pruning.
 const MAX_GRAMS: usize = 256;
 
-/// Returns the gram hashes to look up for needles of which any one may match, grouped into rounds of reads. A single
-/// long needle takes two rounds, because a few of its grams usually rule out the whole block.
+/// Returns the gram hashes to look up for needles of which any one may match, grouped into rounds
+/// of reads. A single long needle takes two rounds, because a few of its grams usually rule out the
+/// whole block.
 fn rounds(any: &[String]) -> Vec<Vec<Vec<u32>>> {
     let texts = Vec::from_iter(any.iter().map(|text| slots_of(text)));
     match &texts[..] {
         [slots] if slots.len() >= 8 => {
             let first = Vec::from_iter(slots.iter().step_by(slots.len() / 4).copied());
-            let rest = slots.iter().copied().filter(|slot| !first.contains(slot)).collect();
+            let rest = slots
+                .iter()
+                .copied()
+                .filter(|slot| !first.contains(slot))
+                .collect();
             vec![vec![first], vec![rest]]
         }
         _ => vec![texts],
@@ -33,19 +41,24 @@ pub(super) struct Indexes<'a> {
 }
 
 impl Indexes<'_> {
-    /// Keeps the granules that may contain at least one needle from every list. Returns the number of dropped row
-    /// groups.
+    /// Keeps the granules that may contain at least one needle from every list. Returns the number
+    /// of dropped row groups.
     async fn filter_by_needles(
         &self,
         row_groups: &mut Vec<PlannedRowGroup>,
         needles: &[Vec<String>],
     ) -> Result<usize, BlockError> {
         let (directory, before, mut left) = (self.directory, row_groups.len(), MAX_GRAMS);
-        let Some(index) = directory.grams.as_ref().filter(|_| !needles.is_empty()) else { return Ok(0) };
+        let Some(index) = directory.grams.as_ref().filter(|_| !needles.is_empty()) else {
+            return Ok(0);
+        };
         if index.filters.len() != directory.first_granule(directory.row_groups.len())
             || index.offset.saturating_add(index.size()) > self.size
         {
-            return Err(BlockError::damaged(&self.object.path, "its gram index does not fit its granules"));
+            return Err(BlockError::damaged(
+                &self.object.path,
+                "its gram index does not fit its granules",
+            ));
         }
         for texts in needles.iter().flat_map(|any| rounds(any)) {
             let ranges = Vec::from_iter(texts.iter().flatten().map(|slot| index.line_of(*slot)));
@@ -58,20 +71,30 @@ impl Indexes<'_> {
             for slots in &texts {
                 let mut holds = vec![true; kept.len()];
                 for (slot, line) in slots.iter().zip(lines.by_ref()) {
-                    holds.iter_mut().zip(index.candidates(*slot, &line)).for_each(|(holds, may)| *holds &= may);
+                    holds
+                        .iter_mut()
+                        .zip(index.candidates(*slot, &line))
+                        .for_each(|(holds, may)| *holds &= may);
                 }
-                kept.iter_mut().zip(holds).for_each(|(kept, holds)| *kept |= holds);
+                kept.iter_mut()
+                    .zip(holds)
+                    .for_each(|(kept, holds)| *kept |= holds);
             }
             row_groups.retain_mut(|row_group| {
                 let kept = &kept[directory.first_granule(row_group.index)..];
-                row_group.granules.iter_mut().zip(kept).for_each(|(granule, kept)| *granule &= kept);
+                row_group
+                    .granules
+                    .iter_mut()
+                    .zip(kept)
+                    .for_each(|(granule, kept)| *granule &= kept);
                 row_group.any()
             });
         }
         Ok(before - row_groups.len())
     }
 
-    /// Keeps only granules that may hold one of the trace ids. Returns the number of dropped row groups.
+    /// Keeps only granules that may hold one of the trace ids. Returns the number of dropped row
+    /// groups.
     pub async fn filter_by_traces(
         &self,
         row_groups: &mut Vec<PlannedRowGroup>,
@@ -86,12 +109,14 @@ impl Indexes<'_> {
         });
         if ids.len() <= Predicate::MANY_TRACE_IDS {
             let hashes = Vec::from_iter(ids.iter().map(|id| vec![hash_trace_id(id)]));
-            self.filter(row_groups, FilterKind::TraceIds, &hashes).await?;
+            self.filter(row_groups, FilterKind::TraceIds, &hashes)
+                .await?;
         }
         Ok(before - row_groups.len())
     }
 
-    /// Keeps only granules that may hold all hashes of at least one list. Returns the number of dropped row groups.
+    /// Keeps only granules that may hold all hashes of at least one list. Returns the number of
+    /// dropped row groups.
     pub async fn filter(
         &self,
         row_groups: &mut Vec<PlannedRowGroup>,
@@ -123,30 +148,48 @@ impl Indexes<'_> {
             for all in any {
                 let mut holds = vec![true; kept.len()];
                 for (hash, line) in all.iter().zip(lines.by_ref()) {
-                    holds.iter_mut().zip(candidates(*hash, &line)).for_each(|(holds, candidate)| *holds &= candidate);
+                    holds
+                        .iter_mut()
+                        .zip(candidates(*hash, &line))
+                        .for_each(|(holds, candidate)| *holds &= candidate);
                 }
-                kept.iter_mut().zip(holds).for_each(|(kept, holds)| *kept |= holds);
+                kept.iter_mut()
+                    .zip(holds)
+                    .for_each(|(kept, holds)| *kept |= holds);
             }
-            row_group.granules.iter_mut().zip(kept).for_each(|(granule, kept)| *granule &= kept);
+            row_group
+                .granules
+                .iter_mut()
+                .zip(kept)
+                .for_each(|(granule, kept)| *granule &= kept);
             row_group.any()
         });
         Ok(before - row_groups.len())
     }
 
-    /// Keeps the granules that may hold the needles, and all tokens of the texts. Returns the number of dropped row
-    /// groups.
+    /// Keeps the granules that may hold the needles, and all tokens of the texts. Returns the
+    /// number of dropped row groups.
     pub async fn filter_by_texts(
         &self,
         row_groups: &mut Vec<PlannedRowGroup>,
         needles: &[Vec<String>],
         texts: &[&String],
     ) -> Result<usize, BlockError> {
-        let mut hashes = Vec::from_iter(texts.iter().flat_map(|text| tokens(text)).map(|t| hash_token(t.as_bytes())));
+        let mut hashes = Vec::from_iter(
+            texts
+                .iter()
+                .flat_map(|text| tokens(text))
+                .map(|t| hash_token(t.as_bytes())),
+        );
         hashes.sort_unstable();
         hashes.dedup();
         let by_needles = self.filter_by_needles(row_groups, needles).await?;
-        let by_tokens =
-            if hashes.is_empty() { 0 } else { self.filter(row_groups, FilterKind::Tokens, &[hashes]).await? };
+        let by_tokens = if hashes.is_empty() {
+            0
+        } else {
+            self.filter(row_groups, FilterKind::Tokens, &[hashes])
+                .await?
+        };
         Ok(by_needles + by_tokens)
     }
 }

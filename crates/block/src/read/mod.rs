@@ -1,4 +1,5 @@
-//! Reads blocks: loads and caches footers and byte ranges, prunes rows, and scans the remaining rows.
+//! Reads blocks: loads and caches footers and byte ranges, prunes rows, and scans the remaining
+//! rows.
 
 mod cache;
 mod columns;

@@ -74,7 +74,10 @@ pub struct PrunedRows {
 
 impl PrunedRows {
     pub(super) fn none(stats: PruneStats) -> Self {
-        PrunedRows { stats, row_groups: Vec::new() }
+        PrunedRows {
+            stats,
+            row_groups: Vec::new(),
+        }
     }
 }
 
@@ -128,7 +131,12 @@ pub(super) struct PlannedRowGroup {
 impl PlannedRowGroup {
     /// Plans to read all granules of a row group.
     pub fn whole(index: usize, rows: usize, granule_rows: usize) -> Self {
-        PlannedRowGroup { index, rows, granules: vec![true; rows.div_ceil(granule_rows)], picked: None }
+        PlannedRowGroup {
+            index,
+            rows,
+            granules: vec![true; rows.div_ceil(granule_rows)],
+            picked: None,
+        }
     }
 
     pub fn any(&self) -> bool {
@@ -142,7 +150,9 @@ impl PlannedRowGroup {
 
     fn kept_granules(&self, granule_rows: usize) -> impl Iterator<Item = Range<usize>> {
         let kept = self.granules.iter().enumerate().filter(|(_, kept)| **kept);
-        kept.map(move |(granule, _)| granule * granule_rows..((granule + 1) * granule_rows).min(self.rows))
+        kept.map(move |(granule, _)| {
+            granule * granule_rows..((granule + 1) * granule_rows).min(self.rows)
+        })
     }
 
     /// Returns the rows kept, as ranges within the row group.
@@ -162,16 +172,22 @@ impl PlannedRowGroup {
 }
 
 impl BlockReader {
-    /// Plans a scan. It prunes rows by time, service, Bloom filters, and each column's minimum and maximum.
+    /// Plans a scan. It prunes rows by time, service, Bloom filters, and each column's minimum and
+    /// maximum.
     pub async fn plan(&self, request: &ScanRequest) -> Result<ScanPlan, BlockError> {
         let pruned = self.prune(&request.tenant, &request.predicate).await?;
         self.plan_pruned(request, pruned)
     }
 
     /// Plans a scan of the rows that [`Self::prune`] kept. The predicate must be the same.
-    pub fn plan_pruned(&self, request: &ScanRequest, pruned: PrunedRows) -> Result<ScanPlan, BlockError> {
+    pub fn plan_pruned(
+        &self,
+        request: &ScanRequest,
+        pruned: PrunedRows,
+    ) -> Result<ScanPlan, BlockError> {
         let tenant = self.tenant(&request.tenant);
-        let rest_holds = |owner: Owner, key: &str| tenant.is_some_and(|t| rest_holds(t, owner, key));
+        let rest_holds =
+            |owner: Owner, key: &str| tenant.is_some_and(|t| rest_holds(t, owner, key));
         let mapping = Mapping::new(&self.footer.layout, &request.columns, &rest_holds);
         let predicate = &request.predicate;
         Ok(ScanPlan {
@@ -182,32 +198,54 @@ impl BlockReader {
             row_groups: pruned.row_groups,
             range: predicate.min_time..=predicate.max_time,
             metric_names: predicate.metric_names.as_deref().map(Arc::from),
-            ids: predicate.trace_ids.as_ref().map(|ids| IdTest::OneOf(Arc::new(ids.iter().copied().collect()))),
+            ids: predicate
+                .trace_ids
+                .as_ref()
+                .map(|ids| IdTest::OneOf(Arc::new(ids.iter().copied().collect()))),
         })
     }
 
     /// Fails unless all rows belong to the tenant.
-    pub(super) fn check_owner(&self, tenant: &TenantId, rows: &[RowRange]) -> Result<(), BlockError> {
-        let owned = self.tenant(tenant).map_or(&[][..], |tenant| &tenant.row_groups);
-        match rows.iter().find(|range| !owned.contains(&(range.row_group as u32))) {
-            Some(RowRange { row_group, .. }) => {
-                Err(BlockError::Request(format!("row group {row_group} of {} is not {tenant}'s", self.path)))
-            }
+    pub(super) fn check_owner(
+        &self,
+        tenant: &TenantId,
+        rows: &[RowRange],
+    ) -> Result<(), BlockError> {
+        let owned = self
+            .tenant(tenant)
+            .map_or(&[][..], |tenant| &tenant.row_groups);
+        match rows
+            .iter()
+            .find(|range| !owned.contains(&(range.row_group as u32)))
+        {
+            Some(RowRange { row_group, .. }) => Err(BlockError::Request(format!(
+                "row group {row_group} of {} is not {tenant}'s",
+                self.path
+            ))),
             None => Ok(()),
         }
     }
 
     fn tenant(&self, tenant: &TenantId) -> Option<&v1::TenantRows> {
-        self.footer.block.tenants.iter().find(|t| t.tenant == tenant.as_str())
+        self.footer
+            .block
+            .tenants
+            .iter()
+            .find(|t| t.tenant == tenant.as_str())
     }
 
-    /// Finds the tenant's rows that may match a predicate. It prunes by time, service, Bloom filters, and each column's
-    /// minimum and maximum.
-    pub async fn prune(&self, tenant: &TenantId, predicate: &Predicate) -> Result<PrunedRows, BlockError> {
+    /// Finds the tenant's rows that may match a predicate. It prunes by time, service, Bloom
+    /// filters, and each column's minimum and maximum.
+    pub async fn prune(
+        &self,
+        tenant: &TenantId,
+        predicate: &Predicate,
+    ) -> Result<PrunedRows, BlockError> {
         let footer = &self.footer;
         let layout = &footer.layout;
         let tenant = self.tenant(tenant);
-        let rest_holds = |owner: Owner, key: &str| tenant.is_some_and(|t| rest_holds(t, owner, key));
+        let rest_holds =
+            |owner: Owner, key: &str| tenant.is_some_and(|t| rest_holds(t, owner, key));
         let mut stats = PruneStats::default();
         let granule_rows = footer.directory.granule_rows as usize;
         let mut row_groups = Vec::new();
@@ -218,9 +256,13 @@ impl BlockReader {
             stats.granules_total += rows.div_ceil(granule_rows);
             row_groups.push(PlannedRowGroup::whole(index, rows, granule_rows));
         }
-        stats.row_groups_by_time = self.drop_granules(&mut row_groups, &time_tests(layout.signal, predicate));
+        stats.row_groups_by_time =
+            self.drop_granules(&mut row_groups, &time_tests(layout.signal, predicate));
         if let Some(services) = &predicate.services {
-            let test = Test::OneOf { column: "service_name", values: services.clone() };
+            let test = Test::OneOf {
+                column: "service_name",
+                values: services.clone(),
+            };
             stats.row_groups_by_service = self.drop_granules(&mut row_groups, &[test]);
         }
         let mut tests = Vec::new();
@@ -236,13 +278,22 @@ impl BlockReader {
         }
         stats.row_groups_by_statistics = self.drop_granules(&mut row_groups, &tests);
         if let Some(ids) = &predicate.trace_ids {
-            stats.row_groups_by_trace_id = self.indexes().filter_by_traces(&mut row_groups, ids.clone()).await?;
+            stats.row_groups_by_trace_id = self
+                .indexes()
+                .filter_by_traces(&mut row_groups, ids.clone())
+                .await?;
         }
-        stats.row_groups_by_tokens =
-            self.indexes().filter_by_texts(&mut row_groups, &predicate.needles, &texts).await?;
+        stats.row_groups_by_tokens = self
+            .indexes()
+            .filter_by_texts(&mut row_groups, &predicate.needles, &texts)
+            .await?;
         for row_group in &row_groups {
             stats.granules_kept += row_group.granules.iter().filter(|kept| **kept).count();
-            stats.rows_selected += row_group.ranges(granule_rows).iter().map(Range::len).sum::<usize>();
+            stats.rows_selected += row_group
+                .ranges(granule_rows)
+                .iter()
+                .map(Range::len)
+                .sum::<usize>();
         }
         Ok(PrunedRows { stats, row_groups })
     }
@@ -253,29 +304,49 @@ impl BlockReader {
         let of = |row_group: &PlannedRowGroup| {
             let rows = row_group.kept_granules(granule_rows).collect::<Vec<_>>();
             let index = row_group.index;
-            rows.into_iter().map(move |rows| RowRange { row_group: index, rows })
+            rows.into_iter().map(move |rows| RowRange {
+                row_group: index,
+                rows,
+            })
         };
         plan.row_groups.iter().flat_map(of).collect()
     }
 
-    /// Plans a scan of exactly these rows, in their stored form. For metrics, a row is a series and has no per-sample
-    /// columns. The ranges must belong to the tenant, be sorted and not be empty.
-    pub fn plan_rows(&self, tenant: &TenantId, columns: &[Column], rows: &[RowRange]) -> Result<ScanPlan, BlockError> {
+    /// Plans a scan of exactly these rows, in their stored form. For metrics, a row is a series and
+    /// has no per-sample columns. The ranges must belong to the tenant, be sorted and not be empty.
+    pub fn plan_rows(
+        &self,
+        tenant: &TenantId,
+        columns: &[Column],
+        rows: &[RowRange],
+    ) -> Result<ScanPlan, BlockError> {
         let footer = &self.footer;
         self.check_owner(tenant, rows)?;
         let owned = self.tenant(tenant);
         let rest_holds = |owner: Owner, key: &str| owned.is_some_and(|t| rest_holds(t, owner, key));
-        let mapping = Mapping::by_rows(&footer.layout, columns, &rest_holds, true).map_err(|e| e.at(&self.path))?;
+        let mapping = Mapping::by_rows(&footer.layout, columns, &rest_holds, true)
+            .map_err(|e| e.at(&self.path))?;
         let mut row_groups: Vec<PlannedRowGroup> = Vec::new();
         let mut stats = PruneStats::default();
-        for RowRange { row_group: index, rows } in rows {
+        for RowRange {
+            row_group: index,
+            rows,
+        } in rows
+        {
             stats.rows_selected += rows.len();
             let picked = match row_groups.last_mut().filter(|last| last.index == *index) {
                 Some(last) => last.picked.get_or_insert_default(),
                 None => {
                     let all = footer.metadata().row_group(*index).num_rows() as usize;
-                    row_groups.push(PlannedRowGroup { index: *index, rows: all, granules: vec![], picked: None });
-                    let Some(last) = row_groups.last_mut() else { continue };
+                    row_groups.push(PlannedRowGroup {
+                        index: *index,
+                        rows: all,
+                        granules: vec![],
+                        picked: None,
+                    });
+                    let Some(last) = row_groups.last_mut() else {
+                        continue;
+                    };
                     last.picked.get_or_insert_default()
                 }
             };
@@ -288,7 +359,12 @@ impl BlockReader {
             let all = 0..row_group.rows;
             if row_group.picked.as_deref() == Some(std::slice::from_ref(&all)) {
                 row_group.picked = None;
-                row_group.granules = vec![true; row_group.rows.div_ceil(footer.directory.granule_rows as usize)];
+                row_group.granules = vec![
+                    true;
+                    row_group
+                        .rows
+                        .div_ceil(footer.directory.granule_rows as usize)
+                ];
             }
         }
         Ok(ScanPlan {
@@ -303,8 +379,8 @@ impl BlockReader {
         })
     }
 
-    /// Drops row groups and granules whose minimum and maximum rule out one of the conditions. Returns the number of
-    /// dropped row groups.
+    /// Drops row groups and granules whose minimum and maximum rule out one of the conditions.
+    /// Returns the number of dropped row groups.
     fn drop_granules(&self, row_groups: &mut Vec<PlannedRowGroup>, tests: &[Test]) -> usize {
         let before = row_groups.len();
         let metadata = self.footer.metadata();
@@ -314,7 +390,9 @@ impl BlockReader {
             row_groups.retain_mut(|row_group| {
                 match (meet(&self.footer, row_group.index, leaf, test), leaf) {
                     (Meet::None, _) => return false,
-                    (Meet::Some, Some(leaf)) => keep_granules(metadata, leaf, row_group, granule_rows, test),
+                    (Meet::Some, Some(leaf)) => {
+                        keep_granules(metadata, leaf, row_group, granule_rows, test)
+                    }
                     (Meet::Some, None) | (Meet::All, _) => {}
                 }
                 row_group.any()
@@ -323,8 +401,9 @@ impl BlockReader {
         before - row_groups.len()
     }
 
-    /// Filters granules, which are in row order. Keeps a granule if its record and resource attributes may hold all
-    /// tokens of at least one list. For metrics, numbers and booleans are tokenized as JSON text.
+    /// Filters granules, which are in row order. Keeps a granule if its record and resource
+    /// attributes may hold all tokens of at least one list. For metrics, numbers and booleans are
+    /// tokenized as JSON text.
     pub async fn granules_with(
         &self,
         granules: Vec<RowRange>,
@@ -337,15 +416,33 @@ impl BlockReader {
             if row_groups.last().is_none_or(|last| last.index != index) {
                 let rows = self.footer.metadata().row_group(index).num_rows() as usize;
                 let granules = vec![false; rows.div_ceil(granule_rows)];
-                row_groups.push(PlannedRowGroup { index, rows, granules, picked: None });
+                row_groups.push(PlannedRowGroup {
+                    index,
+                    rows,
+                    granules,
+                    picked: None,
+                });
             }
-            let kept = row_groups.last_mut().and_then(|last| last.granules.get_mut(granule.rows.start / granule_rows));
+            let kept = row_groups
+                .last_mut()
+                .and_then(|last| last.granules.get_mut(granule.rows.start / granule_rows));
             kept.into_iter().for_each(|kept| *kept = true);
         }
-        let hashes = any.iter().map(|all| all.iter().map(|token| hash_token(token.as_bytes())).collect());
-        self.indexes().filter(&mut row_groups, FilterKind::Tokens, &hashes.collect::<Vec<_>>()).await?;
+        let hashes = any.iter().map(|all| {
+            all.iter()
+                .map(|token| hash_token(token.as_bytes()))
+                .collect()
+        });
+        self.indexes()
+            .filter(
+                &mut row_groups,
+                FilterKind::Tokens,
+                &hashes.collect::<Vec<_>>(),
+            )
+            .await?;
         let kept = |granule: &RowRange| {
-            let row_group = row_groups.binary_search_by_key(&granule.row_group, |row_group| row_group.index);
+            let row_group =
+                row_groups.binary_search_by_key(&granule.row_group, |row_group| row_group.index);
             row_group.is_ok_and(|at| row_groups[at].granules[granule.rows.start / granule_rows])
         };
         Ok(granules.into_iter().filter(kept).collect())
@@ -357,8 +454,11 @@ fn time_tests(signal: Signal, predicate: &Predicate) -> Vec<Test> {
         Signal::Metrics => ("min_time", "max_time"),
         _ => (time_column(signal), time_column(signal)),
     };
-    let test =
-        |column: &'static str, op, value| Test::Compare { column: column.into(), op, value: Scalar::Int64(value) };
+    let test = |column: &'static str, op, value| Test::Compare {
+        column: column.into(),
+        op,
+        value: Scalar::Int64(value),
+    };
     let mut tests = Vec::new();
     if predicate.min_time > i64::MIN {
         tests.push(test(greatest, Op::Ge, predicate.min_time));
@@ -369,24 +469,30 @@ fn time_tests(signal: Signal, predicate: &Predicate) -> Vec<Test> {
     tests
 }
 
-/// Returns whether the `rest` column may hold this key for the tenant, given that the key has no column of its own.
+/// Returns whether the `rest` column may hold this key for the tenant, given that the key has no
+/// column of its own.
 fn rest_holds(tenant: &v1::TenantRows, owner: Owner, key: &str) -> bool {
     let scope = match owner {
         Owner::Resource => v1::AttributeScope::Resource,
         Owner::Record => v1::AttributeScope::Record,
     } as i32;
-    let known = tenant.attributes.binary_search_by(|a| (a.scope, a.key.as_str()).cmp(&(scope, key)));
+    let known = tenant
+        .attributes
+        .binary_search_by(|a| (a.scope, a.key.as_str()).cmp(&(scope, key)));
     known.is_ok() || !tenant.attributes_complete
 }
 
 impl std::fmt::Debug for ScanPlan {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ScanPlan").field("stats", &self.stats).finish_non_exhaustive()
+        f.debug_struct("ScanPlan")
+            .field("stats", &self.stats)
+            .finish_non_exhaustive()
     }
 }
 
 impl ScanPlan {
-    /// Returns the schema of the scan's batches, which equals [`crate::schema`] for the requested columns.
+    /// Returns the schema of the scan's batches, which equals [`crate::schema`] for the requested
+    /// columns.
     pub fn schema(&self) -> arrow_schema::SchemaRef {
         Arc::clone(self.mapping.schema())
     }

@@ -11,25 +11,48 @@ type Result<T> = std::result::Result<T, BlockError>;
 impl Predicate {
     /// Converts the predicate to a protobuf message.
     pub fn to_proto(&self) -> v1::ScanPredicate {
-        let Predicate { min_time, max_time, services, metric_names, trace_ids, tokens, needles, comparisons } = self;
+        let Predicate {
+            min_time,
+            max_time,
+            services,
+            metric_names,
+            trace_ids,
+            tokens,
+            needles,
+            comparisons,
+        } = self;
         let ids = |ids: &Vec<[u8; 16]>| ids.iter().map(|id| Bytes::copy_from_slice(id)).collect();
         v1::ScanPredicate {
             min_time: *min_time,
             max_time: *max_time,
             services: services.clone().map(|names| v1::ScanServices { names }),
-            trace_ids: trace_ids.as_ref().map(|trace_ids| v1::ScanTraceIds { ids: ids(trace_ids) }),
-            metric_names: metric_names.clone().map(|names| v1::ScanMetricNames { names }),
+            trace_ids: trace_ids.as_ref().map(|trace_ids| v1::ScanTraceIds {
+                ids: ids(trace_ids),
+            }),
+            metric_names: metric_names
+                .clone()
+                .map(|names| v1::ScanMetricNames { names }),
             tokens: tokens.clone(),
-            needles: needles.iter().map(|texts| v1::ScanNeedles { texts: texts.clone() }).collect(),
+            needles: needles
+                .iter()
+                .map(|texts| v1::ScanNeedles {
+                    texts: texts.clone(),
+                })
+                .collect(),
             comparisons: comparisons.iter().map(write_comparison).collect(),
         }
     }
 
     /// Reads a predicate from a protobuf message.
     pub fn from_proto(signal: Signal, predicate: v1::ScanPredicate) -> Result<Predicate> {
-        let id = |id: Bytes| <[u8; 16]>::try_from(id.as_ref()).map_err(|_| unreadable("a trace id has not 16 bytes"));
+        let id = |id: Bytes| {
+            <[u8; 16]>::try_from(id.as_ref()).map_err(|_| unreadable("a trace id has not 16 bytes"))
+        };
         let ids = |ids: v1::ScanTraceIds| ids.ids.into_iter().map(id).collect::<Result<Vec<_>>>();
-        let comparisons = predicate.comparisons.into_iter().map(|comparison| read_comparison(signal, comparison));
+        let comparisons = predicate
+            .comparisons
+            .into_iter()
+            .map(|comparison| read_comparison(signal, comparison));
         Ok(Predicate {
             min_time: predicate.min_time,
             max_time: predicate.max_time,
@@ -37,7 +60,11 @@ impl Predicate {
             metric_names: predicate.metric_names.map(|metrics| metrics.names),
             trace_ids: predicate.trace_ids.map(ids).transpose()?,
             tokens: predicate.tokens,
-            needles: predicate.needles.into_iter().map(|needles| needles.texts).collect(),
+            needles: predicate
+                .needles
+                .into_iter()
+                .map(|needles| needles.texts)
+                .collect(),
             comparisons: comparisons.collect::<Result<_>>()?,
         })
     }
@@ -47,8 +74,8 @@ impl Predicate {
         if let Some(predicate) = &request.predicate {
             return Self::from_proto(signal, predicate.clone());
         }
-        let [services, metric_names] =
-            [&request.services, &request.metric_names].map(|names| (!names.is_empty()).then(|| names.clone()));
+        let [services, metric_names] = [&request.services, &request.metric_names]
+            .map(|names| (!names.is_empty()).then(|| names.clone()));
         Ok(Predicate {
             min_time: request.min_time,
             max_time: request.max_time,
@@ -77,7 +104,9 @@ fn write_comparison(comparison: &Comparison) -> v1::ScanComparison {
     let operator = OPERATORS.iter().find(|(op, _)| *op == comparison.op);
     v1::ScanComparison {
         column: Some(comparison.column.to_proto()),
-        operator: operator.map_or(v1::ScanOperator::Unspecified, |(_, operator)| *operator).into(),
+        operator: operator
+            .map_or(v1::ScanOperator::Unspecified, |(_, operator)| *operator)
+            .into(),
         value: Some(match &comparison.value {
             Scalar::String(text) => Value::Text(text.clone()),
             Scalar::Int64(integer) => Value::Integer(*integer),
@@ -89,16 +118,27 @@ fn write_comparison(comparison: &Comparison) -> v1::ScanComparison {
 
 fn read_comparison(signal: Signal, comparison: v1::ScanComparison) -> Result<Comparison> {
     use v1::scan_comparison::Value;
-    let operator = OPERATORS.iter().find(|(_, operator)| *operator == comparison.operator());
+    let operator = OPERATORS
+        .iter()
+        .find(|(_, operator)| *operator == comparison.operator());
     let (op, _) = operator.ok_or_else(|| unreadable("it compares by an unknown operator"))?;
-    let column = comparison.column.ok_or_else(|| unreadable("it compares no column"))?;
-    let value = match comparison.value.ok_or_else(|| unreadable("it compares with no value"))? {
+    let column = comparison
+        .column
+        .ok_or_else(|| unreadable("it compares no column"))?;
+    let value = match comparison
+        .value
+        .ok_or_else(|| unreadable("it compares with no value"))?
+    {
         Value::Text(text) => Scalar::String(text),
         Value::Integer(integer) => Scalar::Int64(integer),
         Value::Float(float) => Scalar::Float64(float),
         Value::Boolean(boolean) => Scalar::Boolean(boolean),
     };
-    Ok(Comparison { column: Column::from_proto(signal, column)?, op: *op, value })
+    Ok(Comparison {
+        column: Column::from_proto(signal, column)?,
+        op: *op,
+        value,
+    })
 }
 
 #[cfg(test)]
@@ -111,7 +151,11 @@ mod tests {
 
     #[test]
     fn predicates_come_back() {
-        let column = Column::Attribute { scope: AttributeScope::Any, key: "a".into(), value_type: ValueType::Int64 };
+        let column = Column::Attribute {
+            scope: AttributeScope::Any,
+            key: "a".into(),
+            value_type: ValueType::Int64,
+        };
         let values = [
             Scalar::String("x".into()),
             Scalar::Int64(i64::MIN),
@@ -120,8 +164,14 @@ mod tests {
             Scalar::Int64(7),
             Scalar::String(String::new()),
         ];
-        let comparisons =
-            OPERATORS.iter().zip(values).map(|((op, _), value)| Comparison { column: column.clone(), op: *op, value });
+        let comparisons = OPERATORS
+            .iter()
+            .zip(values)
+            .map(|((op, _), value)| Comparison {
+                column: column.clone(),
+                op: *op,
+                value,
+            });
         for predicate in [
             Predicate::default(),
             Predicate {
@@ -137,16 +187,32 @@ mod tests {
         ] {
             let written = predicate.to_proto().encode_to_vec();
             let read = v1::ScanPredicate::decode(written.as_slice()).unwrap();
-            assert_eq!(Predicate::from_proto(Signal::Logs, read).unwrap(), predicate);
+            assert_eq!(
+                Predicate::from_proto(Signal::Logs, read).unwrap(),
+                predicate
+            );
         }
     }
 
     #[test]
     fn what_is_not_understood_is_told_of() {
-        let unknown = v1::ScanComparison { operator: 99, ..Default::default() };
-        assert!(read_comparison(Signal::Logs, unknown).unwrap_err().to_string().contains("unknown operator"));
-        let short = v1::ScanTraceIds { ids: vec![Bytes::from_static(b"short")] };
-        let predicate = v1::ScanPredicate { trace_ids: Some(short), ..Default::default() };
+        let unknown = v1::ScanComparison {
+            operator: 99,
+            ..Default::default()
+        };
+        assert!(
+            read_comparison(Signal::Logs, unknown)
+                .unwrap_err()
+                .to_string()
+                .contains("unknown operator")
+        );
+        let short = v1::ScanTraceIds {
+            ids: vec![Bytes::from_static(b"short")],
+        };
+        let predicate = v1::ScanPredicate {
+            trace_ids: Some(short),
+            ..Default::default()
+        };
         assert!(Predicate::from_proto(Signal::Logs, predicate).is_err());
     }
 }

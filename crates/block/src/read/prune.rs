@@ -16,9 +16,16 @@ use crate::layout::{Layout, Owner};
 /// A condition on one physical column.
 pub(super) enum Test {
     /// The column is compared with a constant.
-    Compare { column: String, op: Op, value: Scalar },
+    Compare {
+        column: String,
+        op: Op,
+        value: Scalar,
+    },
     /// The column must equal one of these strings.
-    OneOf { column: &'static str, values: Vec<String> },
+    OneOf {
+        column: &'static str,
+        values: Vec<String>,
+    },
     /// No row can satisfy the condition.
     Never,
 }
@@ -51,7 +58,8 @@ pub(super) enum Resolved {
     Column(String),
     /// No row has a value.
     Nowhere,
-    /// The attribute may be in several columns. `indexed` says whether the token filter covers them all.
+    /// The attribute may be in several columns. `indexed` says whether the token filter covers them
+    /// all.
     Places { indexed: bool },
     /// The values are computed from other columns.
     Derived,
@@ -62,17 +70,28 @@ impl Resolved {
         let (scope, key, value_type) = match column {
             Column::Base(name) => {
                 let own = match layout.signal {
-                    Signal::Metrics => !matches!(*name, "time" | "start_time" | "flags" | "exemplars" | "buckets"),
+                    Signal::Metrics => !matches!(
+                        *name,
+                        "time" | "start_time" | "flags" | "exemplars" | "buckets"
+                    ),
                     _ => !matches!(*name, "events" | "links"),
                 };
-                let plain = own && !matches!(*name, "trace_id" | "span_id" | "parent_span_id" | "series_id");
+                let plain = own
+                    && !matches!(
+                        *name,
+                        "trace_id" | "span_id" | "parent_span_id" | "series_id"
+                    );
                 return match layout.index(name).filter(|_| plain) {
                     Some(_) => Resolved::Column((*name).to_owned()),
                     None => Resolved::Derived,
                 };
             }
             Column::List(_) => return Resolved::Derived,
-            Column::Attribute { scope, key, value_type } => (scope, key, value_type),
+            Column::Attribute {
+                scope,
+                key,
+                value_type,
+            } => (scope, key, value_type),
         };
         let owners: &[Owner] = match scope {
             AttributeScope::Any => &[Owner::Record, Owner::Resource],
@@ -87,13 +106,17 @@ impl Resolved {
                 None => in_rest |= rest_holds(*owner, key),
             }
         }
-        let as_is = |t: ValueType| t == *value_type || (t, *value_type) == (ValueType::Int64, ValueType::Float64);
+        let as_is = |t: ValueType| {
+            t == *value_type || (t, *value_type) == (ValueType::Int64, ValueType::Float64)
+        };
         match &columns[..] {
             [] if !in_rest => Resolved::Nowhere,
             [one] if !in_rest && as_is(one.value_type) => {
                 Resolved::Column(layout.schema.field(one.index).name().clone())
             }
-            _ => Resolved::Places { indexed: columns.iter().all(|c| c.value_type == ValueType::String) },
+            _ => Resolved::Places {
+                indexed: columns.iter().all(|c| c.value_type == ValueType::String),
+            },
         }
     }
 
@@ -109,9 +132,11 @@ impl Resolved {
     /// Converts a comparison to a condition on a physical column, if possible.
     pub fn test(self, comparison: &Comparison) -> Option<Test> {
         match self {
-            Resolved::Column(column) => {
-                Some(Test::Compare { column, op: comparison.op, value: comparison.value.clone() })
-            }
+            Resolved::Column(column) => Some(Test::Compare {
+                column,
+                op: comparison.op,
+                value: comparison.value.clone(),
+            }),
             Resolved::Nowhere => Some(Test::Never),
             Resolved::Places { .. } | Resolved::Derived => None,
         }
@@ -140,16 +165,28 @@ impl Test {
         };
         match self {
             Test::Never => false,
-            Test::OneOf { values, .. } => values.iter().any(|v| between(&Scalar::String(v.clone()))),
+            Test::OneOf { values, .. } => {
+                values.iter().any(|v| between(&Scalar::String(v.clone())))
+            }
             Test::Compare { op, value, .. } => match op {
                 Op::Eq => between(value),
                 Op::NotEq => {
                     let both = (min.compare(value), max.compare(value));
-                    !exact || both != (Some(Ordering::Equal), Some(Ordering::Equal)) || matches!(min, Bound::Double(_))
+                    !exact
+                        || both != (Some(Ordering::Equal), Some(Ordering::Equal))
+                        || matches!(min, Bound::Double(_))
                 }
-                Op::Lt => !matches!(min.compare(value), Some(Ordering::Greater | Ordering::Equal)) || is_zero(value),
+                Op::Lt => {
+                    !matches!(
+                        min.compare(value),
+                        Some(Ordering::Greater | Ordering::Equal)
+                    ) || is_zero(value)
+                }
                 Op::Le => !matches!(min.compare(value), Some(Ordering::Greater)),
-                Op::Gt => !matches!(max.compare(value), Some(Ordering::Less | Ordering::Equal)) || is_zero(value),
+                Op::Gt => {
+                    !matches!(max.compare(value), Some(Ordering::Less | Ordering::Equal))
+                        || is_zero(value)
+                }
                 Op::Ge => !matches!(max.compare(value), Some(Ordering::Less)),
             },
         }
@@ -160,9 +197,19 @@ impl Test {
     /// Returns true only if the minimum and maximum prove that all values satisfy the condition.
     fn all_match(&self, bounds: &Bounds) -> bool {
         match (self, bounds) {
-            (Test::Compare { op, value, .. }, Bounds::Between { min: min @ Bound::Int(_), max, .. }) => match op {
+            (
+                Test::Compare { op, value, .. },
+                Bounds::Between {
+                    min: min @ Bound::Int(_),
+                    max,
+                    ..
+                },
+            ) => match op {
                 Op::Le => matches!(max.compare(value), Some(Ordering::Less | Ordering::Equal)),
-                Op::Ge => matches!(min.compare(value), Some(Ordering::Greater | Ordering::Equal)),
+                Op::Ge => matches!(
+                    min.compare(value),
+                    Some(Ordering::Greater | Ordering::Equal)
+                ),
                 _ => false,
             },
             _ => false,
@@ -191,21 +238,40 @@ impl Bound {
 
 fn chunk_bounds(statistics: &Statistics, rows: i64) -> Bounds {
     let ends = match statistics {
-        Statistics::Boolean(s) => s.min_opt().copied().map(Bound::Bool).zip(s.max_opt().copied().map(Bound::Bool)),
+        Statistics::Boolean(s) => s
+            .min_opt()
+            .copied()
+            .map(Bound::Bool)
+            .zip(s.max_opt().copied().map(Bound::Bool)),
         Statistics::Int32(s) => {
             let bound = |v: &i32| Bound::Int(i64::from(*v));
             s.min_opt().map(bound).zip(s.max_opt().map(bound))
         }
-        Statistics::Int64(s) => s.min_opt().copied().map(Bound::Int).zip(s.max_opt().copied().map(Bound::Int)),
-        Statistics::Double(s) => s.min_opt().copied().map(Bound::Double).zip(s.max_opt().copied().map(Bound::Double)),
+        Statistics::Int64(s) => s
+            .min_opt()
+            .copied()
+            .map(Bound::Int)
+            .zip(s.max_opt().copied().map(Bound::Int)),
+        Statistics::Double(s) => s
+            .min_opt()
+            .copied()
+            .map(Bound::Double)
+            .zip(s.max_opt().copied().map(Bound::Double)),
         Statistics::ByteArray(_) => {
             let bound = |v: &[u8]| Bound::Bytes(v.to_vec());
-            statistics.min_bytes_opt().map(bound).zip(statistics.max_bytes_opt().map(bound))
+            statistics
+                .min_bytes_opt()
+                .map(bound)
+                .zip(statistics.max_bytes_opt().map(bound))
         }
         _ => None,
     };
     match ends {
-        Some((min, max)) => Bounds::Between { min, max, exact: statistics.min_is_exact() && statistics.max_is_exact() },
+        Some((min, max)) => Bounds::Between {
+            min,
+            max,
+            exact: statistics.min_is_exact() && statistics.max_is_exact(),
+        },
         None if rows > 0 && statistics.null_count_opt() == Some(rows as u64) => Bounds::Empty,
         None => Bounds::Unknown,
     }
@@ -219,33 +285,48 @@ fn page_bounds(index: &ColumnIndexMetaData, page: usize) -> Bounds {
         return Bounds::Empty;
     }
     let ends = match index {
-        ColumnIndexMetaData::BOOLEAN(i) => {
-            i.min_value(page).copied().map(Bound::Bool).zip(i.max_value(page).copied().map(Bound::Bool))
-        }
+        ColumnIndexMetaData::BOOLEAN(i) => i
+            .min_value(page)
+            .copied()
+            .map(Bound::Bool)
+            .zip(i.max_value(page).copied().map(Bound::Bool)),
         ColumnIndexMetaData::INT32(i) => {
             let bound = |v: &i32| Bound::Int(i64::from(*v));
-            i.min_value(page).map(bound).zip(i.max_value(page).map(bound))
+            i.min_value(page)
+                .map(bound)
+                .zip(i.max_value(page).map(bound))
         }
-        ColumnIndexMetaData::INT64(i) => {
-            i.min_value(page).copied().map(Bound::Int).zip(i.max_value(page).copied().map(Bound::Int))
-        }
-        ColumnIndexMetaData::DOUBLE(i) => {
-            i.min_value(page).copied().map(Bound::Double).zip(i.max_value(page).copied().map(Bound::Double))
-        }
+        ColumnIndexMetaData::INT64(i) => i
+            .min_value(page)
+            .copied()
+            .map(Bound::Int)
+            .zip(i.max_value(page).copied().map(Bound::Int)),
+        ColumnIndexMetaData::DOUBLE(i) => i
+            .min_value(page)
+            .copied()
+            .map(Bound::Double)
+            .zip(i.max_value(page).copied().map(Bound::Double)),
         ColumnIndexMetaData::BYTE_ARRAY(i) => {
             let bound = |v: &[u8]| Bound::Bytes(v.to_vec());
-            i.min_value(page).map(bound).zip(i.max_value(page).map(bound))
+            i.min_value(page)
+                .map(bound)
+                .zip(i.max_value(page).map(bound))
         }
         _ => None,
     };
     match ends {
         // Page bounds may be truncated, and no flag shows it.
-        Some((min, max)) => Bounds::Between { min, max, exact: false },
+        Some((min, max)) => Bounds::Between {
+            min,
+            max,
+            exact: false,
+        },
         None => Bounds::Unknown,
     }
 }
 
-/// Returns the index of the column chunk that a condition reads. It is never a list, since lists have no bounds.
+/// Returns the index of the column chunk that a condition reads. It is never a list, since lists
+/// have no bounds.
 pub(super) fn leaf(footer: &Footer, test: &Test) -> Option<usize> {
     footer.leaf(footer.layout.index(test.column()?)?)
 }
@@ -257,7 +338,8 @@ pub(super) enum Meet {
     All,
 }
 
-/// Checks a condition against the bounds of a row group's column. Returns `Meet::Some` if they do not decide it.
+/// Checks a condition against the bounds of a row group's column. Returns `Meet::Some` if they do
+/// not decide it.
 pub(super) fn meet(footer: &Footer, row_group: usize, leaf: Option<usize>, test: &Test) -> Meet {
     let metadata = footer.metadata().row_group(row_group);
     let statistics = leaf.and_then(|leaf| metadata.column(leaf).statistics());
@@ -277,11 +359,20 @@ pub(super) fn keep_granules(
     granule_rows: usize,
     test: &Test,
 ) {
-    let index = metadata.column_index().and_then(|i| i.get(row_group.index)?.get(leaf));
-    let offsets = metadata.offset_index().and_then(|i| i.get(row_group.index)?.get(leaf));
-    let (Some(index), Some(offsets)) = (index, offsets) else { return };
+    let index = metadata
+        .column_index()
+        .and_then(|i| i.get(row_group.index)?.get(leaf));
+    let offsets = metadata
+        .offset_index()
+        .and_then(|i| i.get(row_group.index)?.get(leaf));
+    let (Some(index), Some(offsets)) = (index, offsets) else {
+        return;
+    };
     let pages = offsets.page_locations();
-    if pages.is_empty() || matches!(index, ColumnIndexMetaData::NONE) || index.num_pages() != pages.len() as u64 {
+    if pages.is_empty()
+        || matches!(index, ColumnIndexMetaData::NONE)
+        || index.num_pages() != pages.len() as u64
+    {
         return;
     }
     let mut kept = vec![false; row_group.granules.len()];
@@ -289,11 +380,20 @@ pub(super) fn keep_granules(
         if !test.may_match(&page_bounds(index, number)) {
             continue;
         }
-        let end = pages.get(number + 1).map_or(row_group.rows as i64, |next| next.first_row_index);
-        let (Ok(start), Ok(end)) = (usize::try_from(page.first_row_index), usize::try_from(end)) else { return };
+        let end = pages
+            .get(number + 1)
+            .map_or(row_group.rows as i64, |next| next.first_row_index);
+        let (Ok(start), Ok(end)) = (usize::try_from(page.first_row_index), usize::try_from(end))
+        else {
+            return;
+        };
         for granule in start / granule_rows..end.div_ceil(granule_rows).min(kept.len()) {
             kept[granule] = true;
         }
     }
-    row_group.granules.iter_mut().zip(kept).for_each(|(granule, kept)| *granule &= kept);
+    row_group
+        .granules
+        .iter_mut()
+        .zip(kept)
+        .for_each(|(granule, kept)| *granule &= kept);
 }

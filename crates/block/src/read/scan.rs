@@ -52,7 +52,8 @@ impl BlockReader {
         Self::open_block(store, &block, footers).await
     }
 
-    /// Opens a block and prunes its rows. Returns no reader if the indexes rule out the block before it is opened.
+    /// Opens a block and prunes its rows. Returns no reader if the indexes rule out the block
+    /// before it is opened.
     pub async fn open_pruned(
         store: &Arc<dyn ObjectStore>,
         block: &v1::Block,
@@ -86,7 +87,12 @@ impl BlockReader {
         let mut object = ObjectReader::new(store, path.clone());
         (object.cache, object.checksums) = (footers.ranges.clone(), footer.checksums.clone());
         object.reads_twice = footer.checksums.is_none();
-        Ok(BlockReader { object, path, footer, deletes_through: block.deletes_through })
+        Ok(BlockReader {
+            object,
+            path,
+            footer,
+            deletes_through: block.deletes_through,
+        })
     }
 
     /// Returns whether the block has checksums. Blocks that the first release wrote have none.
@@ -99,19 +105,26 @@ impl BlockReader {
         &self.footer.block
     }
 
-    /// Returns the delete id up to which, according to the catalog, all deletes were applied to the block or do not
-    /// affect it.
+    /// Returns the delete id up to which, according to the catalog, all deletes were applied to the
+    /// block or do not affect it.
     pub fn deletes_through(&self) -> u64 {
         self.deletes_through
     }
 
     /// Reads ranges of the object.
-    pub(super) async fn read_ranges(&self, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, BlockError> {
+    pub(super) async fn read_ranges(
+        &self,
+        ranges: &[Range<u64>],
+    ) -> Result<Vec<Bytes>, BlockError> {
         self.object.read_ranges(ranges).await
     }
 
     pub(super) fn indexes(&self) -> Indexes<'_> {
-        Indexes { object: &self.object, directory: &self.footer.directory, size: self.footer.block.bytes }
+        Indexes {
+            object: &self.object,
+            directory: &self.footer.directory,
+            size: self.footer.block.bytes,
+        }
     }
 
     /// Reads the rows of a plan. Batches have the schema of [`ScanPlan::schema`].
@@ -122,12 +135,17 @@ impl BlockReader {
         }
     }
 
-    fn try_scan(&self, plan: ScanPlan) -> Result<BoxStream<'static, Result<RecordBatch, BlockError>>, BlockError> {
+    fn try_scan(
+        &self,
+        plan: ScanPlan,
+    ) -> Result<BoxStream<'static, Result<RecordBatch, BlockError>>, BlockError> {
         let path = self.path.clone();
         let arrays = self.arrays(&plan, &plan.mapping.needed)?;
         let (mapping, range) = (plan.mapping, plan.range);
         Ok(arrays
-            .and_then(move |arrays| futures::future::ready(mapping.apply(&arrays, &range).map_err(|e| e.at(&path))))
+            .and_then(move |arrays| {
+                futures::future::ready(mapping.apply(&arrays, &range).map_err(|e| e.at(&path)))
+            })
             .try_filter(|batch| futures::future::ready(batch.num_rows() > 0))
             .boxed())
     }
@@ -142,8 +160,13 @@ impl BlockReader {
         if plan.row_groups.is_empty() {
             return Ok(futures::stream::empty().boxed());
         }
-        let mut read = footer.layout.packed.as_ref().map_or_else(|| needed.clone(), |packed| packed.sources(needed));
-        let constant = |field: &usize| Some((*field, Constant::of(&footer, *field, &plan.row_groups)?));
+        let mut read = footer
+            .layout
+            .packed
+            .as_ref()
+            .map_or_else(|| needed.clone(), |packed| packed.sources(needed));
+        let constant =
+            |field: &usize| Some((*field, Constant::of(&footer, *field, &plan.row_groups)?));
         let constants = Vec::from_iter(read.iter().filter_map(constant));
         read.retain(|field| constants.iter().all(|(constant, _)| constant != field));
         let path = self.path.clone();
@@ -160,22 +183,32 @@ impl BlockReader {
         if let (Some(test), Some(index)) = (plan.ids.clone(), footer.layout.index("trace_id")) {
             let mask = ProjectionMask::roots(&schema, [index]);
             let matches = move |batch: RecordBatch| Ok(with_ids(&batch, &test));
-            builder = builder.with_row_filter(RowFilter::new(vec![Box::new(ArrowPredicateFn::new(mask, matches))]));
+            builder = builder.with_row_filter(RowFilter::new(vec![Box::new(
+                ArrowPredicateFn::new(mask, matches),
+            )]));
         }
-        if let (Some(names), Some(index)) = (plan.metric_names.clone(), footer.layout.index("name")) {
+        if let (Some(names), Some(index)) = (plan.metric_names.clone(), footer.layout.index("name"))
+        {
             let mask = ProjectionMask::roots(&schema, [index]);
             let matches = move |batch: RecordBatch| Ok(may_be_called(&batch, &names));
-            builder = builder.with_row_filter(RowFilter::new(vec![Box::new(ArrowPredicateFn::new(mask, matches))]));
+            builder = builder.with_row_filter(RowFilter::new(vec![Box::new(
+                ArrowPredicateFn::new(mask, matches),
+            )]));
         }
         let stream = builder.build().map_err(|e| BlockError::parquet(&path, e))?;
         let columns = footer.layout.schema.fields().len();
         let needed = needed.clone();
-        let batches = AssertUnwindSafe(stream).catch_unwind().map(move |batch| match batch {
-            Ok(batch) => batch.map_err(|e| BlockError::parquet(&path, e)),
-            Err(payload) => Err(panicked(&path, &*payload)),
-        });
+        let batches = AssertUnwindSafe(stream)
+            .catch_unwind()
+            .map(move |batch| match batch {
+                Ok(batch) => batch.map_err(|e| BlockError::parquet(&path, e)),
+                Err(payload) => Err(panicked(&path, &*payload)),
+            });
         let arrays = move |batch: RecordBatch| {
-            let mut arrays = Arrays { columns: vec![None; columns], rows: batch.num_rows() };
+            let mut arrays = Arrays {
+                columns: vec![None; columns],
+                rows: batch.num_rows(),
+            };
             for (index, column) in read.iter().zip(batch.columns()) {
                 arrays.columns[*index] = Some(Arc::clone(column));
             }
@@ -195,7 +228,12 @@ impl BlockReader {
         let mut ranges = Vec::new();
         let mut before = 0;
         for row_group in &plan.row_groups {
-            ranges.extend(row_group.ranges(granule_rows).into_iter().map(|r| r.start + before..r.end + before));
+            ranges.extend(
+                row_group
+                    .ranges(granule_rows)
+                    .into_iter()
+                    .map(|r| r.start + before..r.end + before),
+            );
             before += row_group.rows;
         }
         RowSelection::from_consecutive_ranges(ranges.into_iter(), before)
@@ -207,18 +245,30 @@ impl BlockReader {
             return plan.stats.rows_selected.max(1);
         }
         let tenants = &self.footer.block.tenants;
-        let (rows, items) = tenants.iter().fold((0, 0), |(rows, items), t| (rows + t.rows, items + t.items));
+        let (rows, items) = tenants
+            .iter()
+            .fold((0, 0), |(rows, items), t| (rows + t.rows, items + t.items));
         let per_row = items.checked_div(rows).unwrap_or(1).max(1);
         let fields = self.footer.layout.schema.fields();
-        let lists = needed.iter().any(|index| matches!(fields[*index].data_type(), DataType::List(_)));
-        let most = if lists { (BATCH_SAMPLES / per_row).clamp(1, BATCH_ROWS as u64) as usize } else { BATCH_ROWS };
+        let lists = needed
+            .iter()
+            .any(|index| matches!(fields[*index].data_type(), DataType::List(_)));
+        let most = if lists {
+            (BATCH_SAMPLES / per_row).clamp(1, BATCH_ROWS as u64) as usize
+        } else {
+            BATCH_ROWS
+        };
         most.min(plan.stats.rows_selected.max(1))
     }
 }
 
 /// Marks the series whose Prometheus metric name may be in `wanted`.
 fn may_be_called(batch: &RecordBatch, wanted: &[String]) -> BooleanArray {
-    let Some(names) = batch.columns().first().and_then(|c| c.as_string_opt::<i32>()) else {
+    let Some(names) = batch
+        .columns()
+        .first()
+        .and_then(|c| c.as_string_opt::<i32>())
+    else {
         return BooleanArray::from(vec![true; batch.num_rows()]);
     };
     // Series are sorted by name, so most have the same name as the previous one.
@@ -228,7 +278,9 @@ fn may_be_called(batch: &RecordBatch, wanted: &[String]) -> BooleanArray {
         match last {
             Some((known, passes)) if known == name => passes,
             _ => {
-                let passes = wanted.iter().any(|wanted| prometheus_names::may_be_called(name, wanted));
+                let passes = wanted
+                    .iter()
+                    .any(|wanted| prometheus_names::may_be_called(name, wanted));
                 last = Some((name, passes));
                 passes
             }
@@ -239,10 +291,19 @@ fn may_be_called(batch: &RecordBatch, wanted: &[String]) -> BooleanArray {
 
 /// Marks the rows whose trace id matches. A missing id counts as all zeros.
 fn with_ids(batch: &RecordBatch, test: &IdTest) -> BooleanArray {
-    let Some(column) = batch.columns().first().and_then(|c| c.as_fixed_size_binary_opt()) else {
+    let Some(column) = batch
+        .columns()
+        .first()
+        .and_then(|c| c.as_fixed_size_binary_opt())
+    else {
         return BooleanArray::from(vec![true; batch.num_rows()]);
     };
-    let id = |row: usize| column.is_valid(row).then(|| <[u8; 16]>::try_from(column.value(row)).ok()).flatten();
+    let id = |row: usize| {
+        column
+            .is_valid(row)
+            .then(|| <[u8; 16]>::try_from(column.value(row)).ok())
+            .flatten()
+    };
     let passes = |row: usize| match test {
         IdTest::OneOf(ids) => id(row).is_some_and(|id| ids.contains(&id)),
         IdTest::Between(range) => range.contains(&id(row).unwrap_or_default()),

@@ -1,4 +1,5 @@
-//! Builds the attribute columns of log records, spans and metric points. Resource attributes are built elsewhere.
+//! Builds the attribute columns of log records, spans and metric points. Resource attributes are
+//! built elsewhere.
 
 use bonghwa_model::attributes::ValueRef;
 use bonghwa_model::refs::{Arena, Ref};
@@ -45,14 +46,20 @@ impl Places {
             by_key: vec![Place::Skip; input.keys.len()],
             rest_keys: Vec::new(),
             columns: promoted.map(|p| (p.index, p.value_type)).collect(),
-            rest: layout.index(Owner::Record.rest()).filter(|index| wanted(*index)),
+            rest: layout
+                .index(Owner::Record.rest())
+                .filter(|index| wanted(*index)),
         };
         let mut order: Vec<u32> = (0..input.keys.len() as u32).collect();
         order.sort_unstable_by_key(|id| input.keys[*id as usize]);
         for id in order {
             let key = input.keys[id as usize];
             places.by_key[id as usize] = match layout.find(Owner::Record, key) {
-                Some(promoted) => match places.columns.iter().position(|(index, _)| *index == promoted.index) {
+                Some(promoted) => match places
+                    .columns
+                    .iter()
+                    .position(|(index, _)| *index == promoted.index)
+                {
                     Some(target) => Place::Column(target as u16),
                     None => Place::Skip,
                 },
@@ -71,7 +78,11 @@ impl Places {
 }
 
 /// Fills the columns of record attributes, but not those of resource attributes.
-pub(super) fn attributes(builder: &Builder<'_>, built: &mut Built, rows: &[Row]) -> Result<(), BlockError> {
+pub(super) fn attributes(
+    builder: &Builder<'_>,
+    built: &mut Built,
+    rows: &[Row],
+) -> Result<(), BlockError> {
     let (input, places) = (builder.input, &builder.places);
     if places.columns.is_empty() && places.rest.is_none() {
         return Ok(());
@@ -95,8 +106,8 @@ pub(super) fn attributes(builder: &Builder<'_>, built: &mut Built, rows: &[Row])
             let (kind, bits) = (attributes.kinds[i], attributes.values[i]);
             match places.by_key[keys[attributes.keys[i] as usize] as usize] {
                 Place::Column(target) => match &mut targets[target as usize] {
-                    // A key should occur once per row. Ignore a duplicate, which would shift later values to the wrong
-                    // rows.
+                    // A key should occur once per row. Ignore a duplicate, which would shift later
+                    // values to the wrong rows.
                     Target::Text(builder) if builder.len() <= at => {
                         builder.pad(at);
                         builder.push(arena.bytes(Ref(bits)));
@@ -151,7 +162,8 @@ pub(super) fn attributes(builder: &Builder<'_>, built: &mut Built, rows: &[Row])
 
 fn write_value(out: &mut Vec<u8>, kind: u8, bits: u64, arena: &Arena) {
     match ValueRef::new(kind, bits, arena) {
-        // An array or map with invalid UTF-8 reads as empty text. That is not valid JSON, so write `null`.
+        // An array or map with invalid UTF-8 reads as empty text. That is not valid JSON, so write
+        // `null`.
         ValueRef::Json("") => out.extend_from_slice(b"null"),
         value => value.write_json(out),
     }

@@ -1,4 +1,5 @@
-//! The tables that all batches of a block share: attribute keys, resources, scopes and metrics, with block-wide ids.
+//! The tables that all batches of a block share: attribute keys, resources, scopes and metrics,
+//! with block-wide ids.
 
 use std::hash::Hash;
 use std::sync::Arc;
@@ -21,7 +22,9 @@ pub(crate) struct Table<T> {
 
 impl<T: Hash + Eq> Table<T> {
     fn new() -> Self {
-        Table { ids: HashMap::with_hasher(FixedState::default()) }
+        Table {
+            ids: HashMap::with_hasher(FixedState::default()),
+        }
     }
 
     fn id(&mut self, value: T) -> u32 {
@@ -84,21 +87,46 @@ impl<'a> Input<'a> {
         for batch in &batches {
             check(signal, batch)?;
             let common = batch.common();
-            input.key_ids.push(number(&mut keys, &mut input.keys, common.keys.names(), |k| (k.as_str(), k.as_str())));
-            input.resource_ids.push(number(&mut resources, &mut input.resources, &common.resources, |r| {
-                let attributes = sorted_attributes(&r.attributes);
-                let names = [r.service_name.clone(), r.schema_url.clone(), String::new()];
-                let identity = Identity { names, dropped: r.dropped_attributes, attributes: to_json(&attributes) };
-                (identity, (r, attributes))
-            }));
-            input.scope_ids.push(number(&mut scopes, &mut input.scopes, &common.scopes, |s| {
-                let attributes = sorted_attributes(&s.attributes);
-                let names = [s.name.clone(), s.version.clone(), s.schema_url.clone()];
-                let identity = Identity { names, dropped: s.dropped_attributes, attributes: to_json(&attributes) };
-                (identity, (s, attributes))
-            }));
+            input.key_ids.push(number(
+                &mut keys,
+                &mut input.keys,
+                common.keys.names(),
+                |k| (k.as_str(), k.as_str()),
+            ));
+            input.resource_ids.push(number(
+                &mut resources,
+                &mut input.resources,
+                &common.resources,
+                |r| {
+                    let attributes = sorted_attributes(&r.attributes);
+                    let names = [r.service_name.clone(), r.schema_url.clone(), String::new()];
+                    let identity = Identity {
+                        names,
+                        dropped: r.dropped_attributes,
+                        attributes: to_json(&attributes),
+                    };
+                    (identity, (r, attributes))
+                },
+            ));
+            input.scope_ids.push(number(
+                &mut scopes,
+                &mut input.scopes,
+                &common.scopes,
+                |s| {
+                    let attributes = sorted_attributes(&s.attributes);
+                    let names = [s.name.clone(), s.version.clone(), s.schema_url.clone()];
+                    let identity = Identity {
+                        names,
+                        dropped: s.dropped_attributes,
+                        attributes: to_json(&attributes),
+                    };
+                    (identity, (s, attributes))
+                },
+            ));
             input.metric_ids.push(match batch {
-                Batch::Metrics(b) => number(&mut metrics, &mut input.metrics, &b.metrics, |m| (m, m)),
+                Batch::Metrics(b) => {
+                    number(&mut metrics, &mut input.metrics, &b.metrics, |m| (m, m))
+                }
                 _ => Vec::new(),
             });
         }
@@ -106,8 +134,12 @@ impl<'a> Input<'a> {
         Ok(input)
     }
 
-    /// Collects full and thin batches, and the batches that hold their labels. Also returns each input's batch number.
-    pub fn of_pieces(signal: Signal, pieces: impl Iterator<Item = &'a Piece>) -> Result<(Self, Vec<u32>), BlockError> {
+    /// Collects full and thin batches, and the batches that hold their labels. Also returns each
+    /// input's batch number.
+    pub fn of_pieces(
+        signal: Signal,
+        pieces: impl Iterator<Item = &'a Piece>,
+    ) -> Result<(Self, Vec<u32>), BlockError> {
         let (mut batches, mut thin): (Vec<&'a Batch>, Vec<Thin<'a>>) = Default::default();
         let mut known: HashMap<*const Batch, u32, FixedState> = HashMap::default();
         let mut number = |batch: &'a Arc<Batch>| {
@@ -119,21 +151,33 @@ impl<'a> Input<'a> {
         let numbers = pieces.map(|piece| match piece {
             Piece::Whole(batch) => number(batch),
             Piece::Thin(batch) => {
-                thin.push(Thin { batch, label_batches: batch.label_batches().iter().map(&mut number).collect() });
+                thin.push(Thin {
+                    batch,
+                    label_batches: batch.label_batches().iter().map(&mut number).collect(),
+                });
                 THIN + thin.len() as u32 - 1
             }
         });
         let numbers = numbers.collect();
-        Ok((Input { thin, ..Input::new(signal, batches)? }, numbers))
+        Ok((
+            Input {
+                thin,
+                ..Input::new(signal, batches)?
+            },
+            numbers,
+        ))
     }
 
     /// Returns the thin batch with this number, if there is one.
     #[inline]
     pub fn thin(&self, number: u32) -> Option<&'a ThinBatch> {
-        number.checked_sub(THIN).map(|at| self.thin[at as usize].batch)
+        number
+            .checked_sub(THIN)
+            .map(|at| self.thin[at as usize].batch)
     }
 
-    /// Returns the batch and row that hold a row's labels. For a full batch, that is the row itself.
+    /// Returns the batch and row that hold a row's labels. For a full batch, that is the row
+    /// itself.
     #[inline]
     pub fn told(&self, number: u32, row: u32) -> (u32, u32) {
         match number.checked_sub(THIN) {
@@ -169,7 +213,10 @@ fn number<'a, V, K: Hash + Eq, T>(
 
 /// Sorts attributes into their stored order. For a duplicate key, the first value wins.
 pub(crate) fn sorted_attributes(attributes: &[(String, Value)]) -> Vec<(&str, &Value)> {
-    let mut sorted: Vec<(&str, &Value)> = attributes.iter().map(|(key, value)| (key.as_str(), value)).collect();
+    let mut sorted: Vec<(&str, &Value)> = attributes
+        .iter()
+        .map(|(key, value)| (key.as_str(), value))
+        .collect();
     sorted.sort_by_key(|(key, _)| *key);
     sorted.dedup_by_key(|(key, _)| *key);
     sorted

@@ -36,7 +36,12 @@ pub(crate) struct Builder<'a> {
 
 impl<'a> Builder<'a> {
     pub fn new(input: &'a Input<'a>, layout: &'a Layout, wanted: Wanted<'a>) -> Self {
-        Builder { input, layout, wanted, places: attributes::Places::new(input, layout, wanted) }
+        Builder {
+            input,
+            layout,
+            wanted,
+            places: attributes::Places::new(input, layout, wanted),
+        }
     }
 
     /// Builds columns from the given rows, and keeps the order of the rows.
@@ -45,13 +50,18 @@ impl<'a> Builder<'a> {
             (Signal::Logs, Rows::Records(rows)) => logs::build(self, rows, tenant),
             (Signal::Traces, Rows::Records(rows)) => spans::build(self, rows, tenant),
             (Signal::Metrics, Rows::Series(series)) => metrics::build(self, series, tenant),
-            (signal, _) => Err(BlockError::Request(format!("rows of {signal} came in another signal's order"))),
+            (signal, _) => Err(BlockError::Request(format!(
+                "rows of {signal} came in another signal's order"
+            ))),
         }
     }
 
     /// Creates an empty set of columns for this many rows.
     fn start(&self, rows: usize) -> Built {
-        Built { columns: vec![None; self.layout.schema.fields().len()], rows }
+        Built {
+            columns: vec![None; self.layout.schema.fields().len()],
+            rows,
+        }
     }
 
     /// Builds a column if it is wanted.
@@ -61,7 +71,11 @@ impl<'a> Builder<'a> {
         name: &str,
         build: impl FnOnce() -> Result<PhysicalColumn, BlockError>,
     ) -> Result<(), BlockError> {
-        if let Some(index) = self.layout.index(name).filter(|index| (self.wanted)(*index)) {
+        if let Some(index) = self
+            .layout
+            .index(name)
+            .filter(|index| (self.wanted)(*index))
+        {
             let column = build()?;
             debug_assert_eq!(column.rows(), built.rows, "{name}");
             built.columns[index] = Some(column);
@@ -100,11 +114,14 @@ macro_rules! of_signal {
 }
 pub(crate) use of_signal;
 
-/// Checks that a batch's rows refer only to entries in its tables. Batches from the log are checked during decoding, so
-/// this only guards against bugs.
+/// Checks that a batch's rows refer only to entries in its tables. Batches from the log are checked
+/// during decoding, so this only guards against bugs.
 pub(crate) fn check(signal: Signal, batch: &Batch) -> Result<(), BlockError> {
     if batch.signal() != signal {
-        return Err(BlockError::Request(format!("a batch of {} came where {signal} were expected", batch.signal())));
+        return Err(BlockError::Request(format!(
+            "a batch of {} came where {signal} were expected",
+            batch.signal()
+        )));
     }
     let common = batch.common();
     let last = common.groups.last().map_or(0, |g| g.end as usize);
@@ -112,16 +129,22 @@ pub(crate) fn check(signal: Signal, batch: &Batch) -> Result<(), BlockError> {
         (g.resource as usize) < common.resources.len() && (g.scope as usize) < common.scopes.len()
     };
     if last != batch.rows() || !common.groups.iter().all(known) {
-        return Err(BlockError::Request("a batch has rows outside its groups, or groups outside its tables".into()));
+        return Err(BlockError::Request(
+            "a batch has rows outside its groups, or groups outside its tables".into(),
+        ));
     }
     let keys = common.keys.names().len() as u32;
     if batch.attributes().keys.iter().any(|key| *key >= keys) {
-        return Err(BlockError::Request("a batch has attributes whose key it does not name".into()));
+        return Err(BlockError::Request(
+            "a batch has attributes whose key it does not name".into(),
+        ));
     }
     if let Batch::Metrics(b) = batch
         && b.metric.iter().any(|m| *m as usize >= b.metrics.len())
     {
-        return Err(BlockError::Request("a batch has points of a metric that it does not name".into()));
+        return Err(BlockError::Request(
+            "a batch has points of a metric that it does not name".into(),
+        ));
     }
     Ok(())
 }

@@ -30,12 +30,18 @@ impl<'a, B> Records<'a, B> {
         rows: &'a [Row],
         of: impl Fn(&'a bonghwa_model::batch::Batch) -> Result<&'a B, BlockError>,
     ) -> Result<Self, BlockError> {
-        let batches = input.batches.iter().map(|b| of(b)).collect::<Result<_, _>>()?;
+        let batches = input
+            .batches
+            .iter()
+            .map(|b| of(b))
+            .collect::<Result<_, _>>()?;
         Ok(Records { batches, rows })
     }
 
     fn each<T>(&self, get: impl Fn(&'a B, usize) -> T) -> impl ExactSizeIterator<Item = T> {
-        self.rows.iter().map(move |row| get(self.batches[row.batch as usize], row.row as usize))
+        self.rows
+            .iter()
+            .map(move |row| get(self.batches[row.batch as usize], row.row as usize))
     }
 
     /// Builds a non-nullable timestamp column.
@@ -60,7 +66,10 @@ impl<'a, B> Records<'a, B> {
     /// Builds a non-nullable column of 64-bit integers.
     pub fn long(&self, get: impl Fn(&'a B, usize) -> i64) -> PhysicalColumn {
         let values: Vec<i64> = self.each(get).collect();
-        PhysicalColumn::Plain(Arc::new(arrow_array::Int64Array::new(ScalarBuffer::from(values), None)))
+        PhysicalColumn::Plain(Arc::new(arrow_array::Int64Array::new(
+            ScalarBuffer::from(values),
+            None,
+        )))
     }
 
     /// Builds a non-nullable integer column with few distinct values.
@@ -79,11 +88,18 @@ impl<'a, B> Records<'a, B> {
             last_key
         });
         let keys = compact(keys.collect());
-        PhysicalColumn::Dict { keys, values: DictValues::Int32(distinct) }
+        PhysicalColumn::Dict {
+            keys,
+            values: DictValues::Int32(distinct),
+        }
     }
 
     /// Returns a column of enum names, built from their numbers.
-    pub fn name(&self, get: impl Fn(&'a B, usize) -> u8, name: impl Fn(u8) -> &'static str) -> PhysicalColumn {
+    pub fn name(
+        &self,
+        get: impl Fn(&'a B, usize) -> u8,
+        name: impl Fn(u8) -> &'static str,
+    ) -> PhysicalColumn {
         let mut ids = [NULL; 256];
         let mut names = Texts::default();
         let keys = self.each(get).map(|number| {
@@ -95,7 +111,10 @@ impl<'a, B> Records<'a, B> {
             *id
         });
         let keys = compact(keys.collect());
-        PhysicalColumn::Dict { keys, values: DictValues::Text(names) }
+        PhysicalColumn::Dict {
+            keys,
+            values: DictValues::Text(names),
+        }
     }
 
     /// Builds a text column whose values often repeat. With `optional`, empty strings become null.
@@ -116,24 +135,37 @@ impl<'a, B> Records<'a, B> {
     }
 
     /// Builds a text column whose values rarely repeat. `None` becomes null.
-    pub fn long_text(&self, bytes: impl Fn(&'a B, usize) -> Option<&'a [u8]>) -> Result<PhysicalColumn, BlockError> {
-        let mut texts = Texts { bytes: Vec::new(), ends: Vec::with_capacity(self.rows.len()) };
+    pub fn long_text(
+        &self,
+        bytes: impl Fn(&'a B, usize) -> Option<&'a [u8]>,
+    ) -> Result<PhysicalColumn, BlockError> {
+        let mut texts = Texts {
+            bytes: Vec::new(),
+            ends: Vec::with_capacity(self.rows.len()),
+        };
         let mut valid = BooleanBufferBuilder::new(self.rows.len());
         for text in self.each(bytes) {
             texts.push(text.unwrap_or_default());
             valid.append(text.is_some());
         }
-        Ok(PhysicalColumn::Plain(Arc::new(string_array(texts, finish_nulls(valid))?)))
+        Ok(PhysicalColumn::Plain(Arc::new(string_array(
+            texts,
+            finish_nulls(valid),
+        )?)))
     }
 
-    /// Builds an id column in which an all-zero id is null. With `repeats`, it uses a dictionary if enough ids repeat.
+    /// Builds an id column in which an all-zero id is null. With `repeats`, it uses a dictionary if
+    /// enough ids repeat.
     pub fn id<const N: usize>(
         &self,
         get: impl Fn(&'a B, usize) -> [u8; N] + Copy,
         repeats: bool,
     ) -> Result<PhysicalColumn, BlockError> {
         if self.each(get).all(|id| id == [0; N]) {
-            return Ok(PhysicalColumn::nulls(&arrow_schema::DataType::FixedSizeBinary(N as i32), self.rows.len()));
+            return Ok(PhysicalColumn::nulls(
+                &arrow_schema::DataType::FixedSizeBinary(N as i32),
+                self.rows.len(),
+            ));
         }
         if repeats && let Some(column) = self.id_dictionary(get) {
             return Ok(column);
@@ -145,10 +177,15 @@ impl<'a, B> Records<'a, B> {
             bytes.extend_from_slice(&id);
         }
         let array = FixedSizeBinaryArray::try_new(N as i32, bytes.into(), finish_nulls(valid));
-        Ok(PhysicalColumn::Plain(Arc::new(array.map_err(BlockError::write)?)))
+        Ok(PhysicalColumn::Plain(Arc::new(
+            array.map_err(BlockError::write)?,
+        )))
     }
 
-    fn id_dictionary<const N: usize>(&self, get: impl Fn(&'a B, usize) -> [u8; N]) -> Option<PhysicalColumn> {
+    fn id_dictionary<const N: usize>(
+        &self,
+        get: impl Fn(&'a B, usize) -> [u8; N],
+    ) -> Option<PhysicalColumn> {
         let hasher = FixedState::default();
         let most = self.rows.len() / ID_REPEATS;
         let mut table: HashTable<u32> = HashTable::with_capacity(most.min(1 << 20));
@@ -178,6 +215,9 @@ impl<'a, B> Records<'a, B> {
             });
         }
         let bytes = distinct.concat();
-        Some(PhysicalColumn::Dict { keys: compact(keys), values: DictValues::Fixed { width: N, bytes } })
+        Some(PhysicalColumn::Dict {
+            keys: compact(keys),
+            values: DictValues::Fixed { width: N, bytes },
+        })
     }
 }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use arrow_array::{Array, RecordBatch};
 use arrow_cast::display::{ArrayFormatter, FormatOptions};
 use bonghwa_block::{
-    AttributeScope, BlockReader, Column, EncodedBlock, FooterCache, Predicate, PruneStats, ScanRequest, ValueType,
-    WriteOptions, base_columns, write_l0,
+    AttributeScope, BlockReader, Column, EncodedBlock, FooterCache, Predicate, PruneStats,
+    ScanRequest, ValueType, WriteOptions, base_columns, write_l0,
 };
 use bonghwa_model::attributes::Attributes;
 use bonghwa_model::batch::{Batch, Common, Resource, Scope};
@@ -65,9 +65,20 @@ fn text(rng: &mut StdRng) -> String {
 }
 
 fn double(rng: &mut StdRng) -> f64 {
-    *[0.0, -0.0, 1.0, -2.5, 1e300, f64::MIN_POSITIVE, f64::INFINITY, f64::NEG_INFINITY, f64::NAN, 42.0]
-        .choose(rng)
-        .unwrap()
+    *[
+        0.0,
+        -0.0,
+        1.0,
+        -2.5,
+        1e300,
+        f64::MIN_POSITIVE,
+        f64::INFINITY,
+        f64::NEG_INFINITY,
+        f64::NAN,
+        42.0,
+    ]
+    .choose(rng)
+    .unwrap()
 }
 
 fn any_value(rng: &mut StdRng, depth: usize) -> Value {
@@ -78,9 +89,15 @@ fn any_value(rng: &mut StdRng, depth: usize) -> Value {
         3 => Value::Double(double(rng)),
         4 => Value::Bool(rng.random()),
         5 => Value::Bytes((0..rng.random_range(0..4)).map(|_| rng.random()).collect()),
-        6 => Value::Array((0..rng.random_range(0..3)).map(|_| any_value(rng, depth - 1)).collect()),
+        6 => Value::Array(
+            (0..rng.random_range(0..3))
+                .map(|_| any_value(rng, depth - 1))
+                .collect(),
+        ),
         _ => Value::Map(
-            (0..rng.random_range(0..3)).map(|i| (format!("{}{i}", text(rng)), any_value(rng, depth - 1))).collect(),
+            (0..rng.random_range(0..3))
+                .map(|i| (format!("{}{i}", text(rng)), any_value(rng, depth - 1)))
+                .collect(),
         ),
     }
 }
@@ -128,7 +145,12 @@ fn push_attributes(common: &mut Common, attributes: &mut Attributes, values: &[(
             Value::Double(v) => v.to_bits(),
             Value::Bool(v) => u64::from(*v),
             Value::Bytes(v) => common.arena.push(v).0,
-            nested => common.arena.push_with(|out| json::write_value(out, nested)).0,
+            nested => {
+                common
+                    .arena
+                    .push_with(|out| json::write_value(out, nested))
+                    .0
+            }
         };
         attributes.push(key, value.kind(), bits);
     }
@@ -148,7 +170,11 @@ fn common(rng: &mut StdRng) -> Common {
         common.scopes.push(Scope {
             name: text(rng),
             version: text(rng),
-            attributes: if rng.random() { values(rng) } else { Vec::new() },
+            attributes: if rng.random() {
+                values(rng)
+            } else {
+                Vec::new()
+            },
             dropped_attributes: 0,
             schema_url: String::new(),
         });
@@ -173,7 +199,11 @@ fn time(rng: &mut StdRng) -> i64 {
 }
 
 fn maybe(rng: &mut StdRng, common: &mut Common) -> Ref {
-    if rng.random() { Ref::EMPTY } else { common.arena.push(text(rng).as_bytes()) }
+    if rng.random() {
+        Ref::EMPTY
+    } else {
+        common.arena.push(text(rng).as_bytes())
+    }
 }
 
 /// Splits rows into groups, each with a random resource and scope.
@@ -191,11 +221,18 @@ fn groups(rng: &mut StdRng, rows: usize, common: &Common) -> Vec<(u32, u32)> {
 }
 
 fn logs(rng: &mut StdRng, rows: usize) -> Batch {
-    let mut b = LogBatch { common: common(rng), ..Default::default() };
+    let mut b = LogBatch {
+        common: common(rng),
+        ..Default::default()
+    };
     for (row, (resource, scope)) in groups(rng, rows, &b.common).into_iter().enumerate() {
         let values = values(rng);
         push_attributes(&mut b.common, &mut b.attributes, &values);
-        let body = if rng.random_bool(0.7) { Value::Str(text(rng)) } else { any_value(rng, 2) };
+        let body = if rng.random_bool(0.7) {
+            Value::Str(text(rng))
+        } else {
+            any_value(rng, 2)
+        };
         let text = b.common.arena.push_with(|out| match &body {
             Value::Str(v) => out.extend_from_slice(v.as_bytes()),
             Value::Null => {}
@@ -209,7 +246,11 @@ fn logs(rng: &mut StdRng, rows: usize) -> Batch {
             body_kind: body.kind(),
             trace_id: id(rng),
             span_id: id(rng),
-            flags: if rng.random_bool(0.8) { 1 } else { rng.random() },
+            flags: if rng.random_bool(0.8) {
+                1
+            } else {
+                rng.random()
+            },
             dropped_attributes: rng.random_range(0..3),
             severity_text,
             body: text,
@@ -221,13 +262,19 @@ fn logs(rng: &mut StdRng, rows: usize) -> Batch {
 }
 
 fn spans(rng: &mut StdRng, rows: usize) -> Batch {
-    let mut b = SpanBatch { common: common(rng), ..Default::default() };
+    let mut b = SpanBatch {
+        common: common(rng),
+        ..Default::default()
+    };
     for (row, (resource, scope)) in groups(rng, rows, &b.common).into_iter().enumerate() {
         let values = values(rng);
         push_attributes(&mut b.common, &mut b.attributes, &values);
         let events = match rng.random_range(0..3) {
             0 => Ref::EMPTY,
-            _ => b.common.arena.push(br#"[{"time_unix_nano":5,"name":"exception","attributes":{"m":"boom\n"}}]"#),
+            _ => b
+                .common
+                .arena
+                .push(br#"[{"time_unix_nano":5,"name":"exception","attributes":{"m":"boom\n"}}]"#),
         };
         let (name, status) = (maybe(rng, &mut b.common), maybe(rng, &mut b.common));
         let (trace_state, links) = (maybe(rng, &mut b.common), maybe(rng, &mut b.common));
@@ -257,16 +304,27 @@ fn spans(rng: &mut StdRng, rows: usize) -> Batch {
 }
 
 fn metrics(rng: &mut StdRng, rows: usize) -> Batch {
-    let mut b = MetricBatch { common: common(rng), ..Default::default() };
+    let mut b = MetricBatch {
+        common: common(rng),
+        ..Default::default()
+    };
     for n in 0..3 {
         b.metrics.push(Metric {
             name: format!("metric_{n}"),
             unit: "ms".into(),
-            description: if n == 0 { String::new() } else { "what it is".into() },
+            description: if n == 0 {
+                String::new()
+            } else {
+                "what it is".into()
+            },
             metric_type: MetricType::from_u8(n + 1).unwrap(),
             monotonic: n == 1,
             temporality: n,
-            metadata: if n == 2 { "{\"a\":1}".into() } else { String::new() },
+            metadata: if n == 2 {
+                "{\"a\":1}".into()
+            } else {
+                String::new()
+            },
         });
     }
     for (row, (resource, scope)) in groups(rng, rows, &b.common).into_iter().enumerate() {
@@ -279,19 +337,45 @@ fn metrics(rng: &mut StdRng, rows: usize) -> Batch {
             1 => PointKind::Double,
             _ => PointKind::from_u8(rng.random_range(0..5)).unwrap(),
         };
-        let distribution = matches!(kind, PointKind::Distribution | PointKind::DistributionWithoutSum);
-        let buckets =
-            if distribution { b.common.arena.push(br#"{"bounds":[1.0],"counts":[1,2]}"#) } else { Ref::EMPTY };
-        let exemplars = if rng.random_bool(0.1) { b.common.arena.push(b"[{\"value\":1}]") } else { Ref::EMPTY };
+        let distribution = matches!(
+            kind,
+            PointKind::Distribution | PointKind::DistributionWithoutSum
+        );
+        let buckets = if distribution {
+            b.common.arena.push(br#"{"bounds":[1.0],"counts":[1,2]}"#)
+        } else {
+            Ref::EMPTY
+        };
+        let exemplars = if rng.random_bool(0.1) {
+            b.common.arena.push(b"[{\"value\":1}]")
+        } else {
+            Ref::EMPTY
+        };
         b.push_row(MetricRow {
             metric: (series % 3) as u32,
             series: [series, 9],
             time: time(rng),
-            start_time: if series % 2 == 0 { 77 } else { *[0, 78, 79].choose(rng).unwrap() },
+            start_time: if series % 2 == 0 {
+                77
+            } else {
+                *[0, 78, 79].choose(rng).unwrap()
+            },
             point_kind: kind,
-            value: if kind == PointKind::Int { rng.random() } else { double(rng).to_bits() },
-            count: if distribution { rng.random_range(0..9) } else { 0 },
-            sum: if kind == PointKind::Distribution { double(rng) } else { 0.0 },
+            value: if kind == PointKind::Int {
+                rng.random()
+            } else {
+                double(rng).to_bits()
+            },
+            count: if distribution {
+                rng.random_range(0..9)
+            } else {
+                0
+            },
+            sum: if kind == PointKind::Distribution {
+                double(rng)
+            } else {
+                0.0
+            },
             flags: u32::from(kind == PointKind::None),
             buckets,
             exemplars,
@@ -308,7 +392,8 @@ pub fn batches(signal: Signal, rng: &mut StdRng) -> TenantBatches {
     let rows = rng.random_range(1..60);
     (0..rng.random_range(1..7))
         .map(|_| {
-            let tenant = TenantId::new(["default", "team-a", "Team-B"].choose(rng).unwrap()).unwrap();
+            let tenant =
+                TenantId::new(["default", "team-a", "Team-B"].choose(rng).unwrap()).unwrap();
             let rows = rng.random_range(0..rows);
             let batch = match signal {
                 Signal::Logs => logs(rng, rows),
@@ -339,13 +424,19 @@ pub fn write(signal: Signal, batches: &TenantBatches, options: &WriteOptions) ->
 
 pub async fn store(block: &EncodedBlock) -> Arc<dyn ObjectStore> {
     let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
-    store.put(&Path::from(PATH), block.bytes.clone().into()).await.unwrap();
+    store
+        .put(&Path::from(PATH), block.bytes.clone().into())
+        .await
+        .unwrap();
     store
 }
 
 /// Returns all base columns, and attributes of random keys and types.
 pub fn columns(signal: Signal, rng: &mut StdRng) -> Vec<Column> {
-    let mut columns: Vec<Column> = base_columns(signal).iter().map(|c| Column::Base(c.name)).collect();
+    let mut columns: Vec<Column> = base_columns(signal)
+        .iter()
+        .map(|c| Column::Base(c.name))
+        .collect();
     for _ in 0..6 {
         columns.push(attribute(rng));
     }
@@ -360,11 +451,26 @@ pub fn attribute(rng: &mut StdRng) -> Column {
         "ratio" => ValueType::Float64,
         _ => ValueType::String,
     };
-    let any = [ValueType::String, ValueType::Int64, ValueType::Float64, ValueType::Boolean];
+    let any = [
+        ValueType::String,
+        ValueType::Int64,
+        ValueType::Float64,
+        ValueType::Boolean,
+    ];
     Column::Attribute {
-        scope: *[AttributeScope::Any, AttributeScope::Record, AttributeScope::Resource].choose(rng).unwrap(),
+        scope: *[
+            AttributeScope::Any,
+            AttributeScope::Record,
+            AttributeScope::Resource,
+        ]
+        .choose(rng)
+        .unwrap(),
         key: key.into(),
-        value_type: if rng.random_bool(0.7) { value_type } else { *any.choose(rng).unwrap() },
+        value_type: if rng.random_bool(0.7) {
+            value_type
+        } else {
+            *any.choose(rng).unwrap()
+        },
     }
 }
 
@@ -386,10 +492,18 @@ pub async fn scan_block(
     predicate: Predicate,
 ) -> (Vec<RecordBatch>, PruneStats) {
     let cache = FooterCache::new(1 << 20);
-    let (reader, pruned) = BlockReader::open_pruned(store, block, &cache, tenant, &predicate).await.unwrap();
+    let (reader, pruned) = BlockReader::open_pruned(store, block, &cache, tenant, &predicate)
+        .await
+        .unwrap();
     let stats = pruned.stats;
-    let Some(reader) = reader else { return (Vec::new(), stats) };
-    let request = ScanRequest { tenant: tenant.clone(), columns: columns.to_vec(), predicate };
+    let Some(reader) = reader else {
+        return (Vec::new(), stats);
+    };
+    let request = ScanRequest {
+        tenant: tenant.clone(),
+        columns: columns.to_vec(),
+        predicate,
+    };
     let plan = reader.plan_pruned(&request, pruned).unwrap();
     (reader.scan(plan).try_collect().await.unwrap(), stats)
 }
@@ -399,8 +513,11 @@ pub fn rows(batches: &[RecordBatch]) -> Vec<String> {
     let options = FormatOptions::default().with_null("<null>");
     let mut out = Vec::new();
     for batch in batches {
-        let cells: Vec<ArrayFormatter<'_>> =
-            batch.columns().iter().map(|c| ArrayFormatter::try_new(c.as_ref(), &options).unwrap()).collect();
+        let cells: Vec<ArrayFormatter<'_>> = batch
+            .columns()
+            .iter()
+            .map(|c| ArrayFormatter::try_new(c.as_ref(), &options).unwrap())
+            .collect();
         for row in 0..batch.num_rows() {
             let line: Vec<String> = cells
                 .iter()
@@ -409,7 +526,10 @@ pub fn rows(batches: &[RecordBatch]) -> Vec<String> {
                 .map(|(c, array)| match array.data_type() {
                     arrow_schema::DataType::Timestamp(..) if array.is_valid(row) => {
                         use arrow_array::cast::AsArray;
-                        array.as_primitive::<arrow_array::types::TimestampNanosecondType>().value(row).to_string()
+                        array
+                            .as_primitive::<arrow_array::types::TimestampNanosecondType>()
+                            .value(row)
+                            .to_string()
                     }
                     _ => c.value(row).try_to_string().unwrap(),
                 })
@@ -422,5 +542,10 @@ pub fn rows(batches: &[RecordBatch]) -> Vec<String> {
 }
 
 pub fn kinds_of(batch: &Batch) -> Vec<Kind> {
-    batch.attributes().kinds.iter().filter_map(|k| Kind::from_u8(*k)).collect()
+    batch
+        .attributes()
+        .kinds
+        .iter()
+        .filter_map(|k| Kind::from_u8(*k))
+        .collect()
 }

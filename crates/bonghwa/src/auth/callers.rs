@@ -1,7 +1,7 @@
 //! Callers: how they prove who they are, and what they may do.
 //!
-//! Secrets are kept as unsalted SHA-256, because tokens are long and random, and a lookup then takes microseconds. For
-//! passwords that people choose, put a proxy with OIDC in front.
+//! Secrets are kept as unsalted SHA-256, because tokens are long and random, and a lookup then
+//! takes microseconds. For passwords that people choose, put a proxy with OIDC in front.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -95,7 +95,10 @@ impl Credential {
             (Credential::Token(own), Credential::Token(token)) => own.same(token),
             (
                 Credential::Password { username, password },
-                Credential::Password { username: given_name, password: given },
+                Credential::Password {
+                    username: given_name,
+                    password: given,
+                },
             ) => username.same(given_name) & password.same(given),
             _ => Choice::from(0),
         }
@@ -116,13 +119,21 @@ fn presented(authorization: &[u8]) -> Option<Presented> {
     let pair = STANDARD.decode(rest).ok()?;
     let colon = pair.iter().position(|byte| *byte == b':')?;
     let (username, password) = (&pair[..colon], &pair[colon + 1..]);
-    Some(Credential::Password { username: Digest::of(username), password: Digest::of(password) })
+    Some(Credential::Password {
+        username: Digest::of(username),
+        password: Digest::of(password),
+    })
 }
 
 impl Caller {
     /// Returns the required permission that the caller lacks, if any.
     pub(super) fn lacks(&self, needs: Needs) -> Option<&'static str> {
-        let Rights { read, write, admin, alerts } = self.rights;
+        let Rights {
+            read,
+            write,
+            admin,
+            alerts,
+        } = self.rights;
         match needs {
             Needs::Nothing => None,
             Needs::Read => (!read).then_some("`read`"),
@@ -156,7 +167,11 @@ impl Caller {
     pub(super) fn tenants_in_words(&self) -> String {
         match &self.tenants {
             Tenants::All => "any".to_owned(),
-            Tenants::These(tenants) => tenants.iter().map(TenantId::as_str).collect::<Vec<_>>().join(", "),
+            Tenants::These(tenants) => tenants
+                .iter()
+                .map(TenantId::as_str)
+                .collect::<Vec<_>>()
+                .join(", "),
         }
     }
 }
@@ -167,13 +182,21 @@ mod tests {
     use super::*;
 
     fn caller(name: &str, credential: Credential) -> Caller {
-        Caller { name: name.into(), credential, tenants: Tenants::All, rights: Rights::default() }
+        Caller {
+            name: name.into(),
+            credential,
+            tenants: Tenants::All,
+            rights: Rights::default(),
+        }
     }
 
     #[test]
     fn callers_are_known_by_what_they_present() {
         let of = |text: &str| Digest::of(text.as_bytes());
-        let password = |password: &str| Credential::Password { username: of("ann"), password: of(password) };
+        let password = |password: &str| Credential::Password {
+            username: of("ann"),
+            password: of(password),
+        };
         let callers = Callers {
             callers: vec![
                 caller("one", Credential::Token(of("first"))),
@@ -200,7 +223,9 @@ mod tests {
             (format!("Bearer {}", STANDARD.encode("ann:pass:word")), None),
             ("Digest first".to_owned(), None),
         ] {
-            let found = callers.find(presented.as_bytes()).map(|caller| caller.name.as_str());
+            let found = callers
+                .find(presented.as_bytes())
+                .map(|caller| caller.name.as_str());
             assert_eq!(found, expected, "{presented}");
         }
     }
@@ -208,9 +233,21 @@ mod tests {
     #[test]
     fn digests_are_read_from_hex() {
         let text = "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08";
-        assert!(bool::from(Digest::from_hex(text).unwrap().same(&Digest::of(b"test"))));
-        assert!(bool::from(Digest::from_hex(&text.to_uppercase()).unwrap().same(&Digest::of(b"test"))));
-        for bad in ["", "9f", &text[1..], &format!("{text}00"), &text.replace('9', "g")] {
+        assert!(bool::from(
+            Digest::from_hex(text).unwrap().same(&Digest::of(b"test"))
+        ));
+        assert!(bool::from(
+            Digest::from_hex(&text.to_uppercase())
+                .unwrap()
+                .same(&Digest::of(b"test"))
+        ));
+        for bad in [
+            "",
+            "9f",
+            &text[1..],
+            &format!("{text}00"),
+            &text.replace('9', "g"),
+        ] {
             assert!(Digest::from_hex(bad).is_none(), "{bad}");
         }
     }

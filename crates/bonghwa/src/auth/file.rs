@@ -8,8 +8,16 @@ use serde_yaml_ng::{Mapping, Value};
 use super::callers::{Caller, Callers, Credential, Digest, Rights, Tenants};
 
 /// The fields of a caller's entry.
-const FIELDS: [&str; 8] =
-    ["name", "token", "token_sha256", "username", "password", "password_sha256", "tenants", "rights"];
+const FIELDS: [&str; 8] = [
+    "name",
+    "token",
+    "token_sha256",
+    "username",
+    "password",
+    "password_sha256",
+    "tenants",
+    "rights",
+];
 
 /// Why the file cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -43,12 +51,17 @@ pub fn read(path: &Path) -> Result<Callers, FileError> {
 
 /// Parses and validates the content of the callers file.
 pub(super) fn of_bytes(path: &Path, bytes: &[u8]) -> Result<Callers, FileError> {
-    let wrong = |message| FileError::Wrong { path: path.display().to_string(), message };
+    let wrong = |message| FileError::Wrong {
+        path: path.display().to_string(),
+        message,
+    };
     let text = bonghwa_promconfig::file::decode(bytes).map_err(wrong)?;
-    parse(&text).map_err(|error| match bonghwa_promconfig::file::likely_cause(&text) {
-        Some(cause) => wrong(format!("{cause} ({error})")),
-        None => wrong(error),
-    })
+    parse(&text).map_err(
+        |error| match bonghwa_promconfig::file::likely_cause(&text) {
+            Some(cause) => wrong(format!("{cause} ({error})")),
+            None => wrong(error),
+        },
+    )
 }
 
 fn parse(text: &str) -> Result<Callers, String> {
@@ -63,18 +76,30 @@ fn parse(text: &str) -> Result<Callers, String> {
     };
     let listed = document.remove("callers");
     if let Some(key) = document.keys().next() {
-        return Err(format!("unknown key `{}`: the only one is `callers`", shown(key)));
+        return Err(format!(
+            "unknown key `{}`: the only one is `callers`",
+            shown(key)
+        ));
     }
     let Some(Value::Sequence(listed)) = listed else {
-        return Err("`callers` must be a list, each with name, token or password, tenants and rights".into());
+        return Err(
+            "`callers` must be a list, each with name, token or password, tenants and rights"
+                .into(),
+        );
     };
     let mut callers: Vec<Caller> = Vec::new();
     for (at, entry) in listed.into_iter().enumerate() {
         let caller = caller(entry, at)?;
         if let Some(other) = callers.iter().find(|other| other.name == caller.name) {
-            return Err(format!("caller {}: name is there twice: give each caller its own", other.name));
+            return Err(format!(
+                "caller {}: name is there twice: give each caller its own",
+                other.name
+            ));
         }
-        if let Some((other, field)) = callers.iter().find_map(|other| Some((other, clash(other, &caller)?))) {
+        if let Some((other, field)) = callers
+            .iter()
+            .find_map(|other| Some((other, clash(other, &caller)?)))
+        {
             return Err(format!(
                 "caller {}: {field} is that of caller {} too: give each its own",
                 caller.name, other.name
@@ -96,10 +121,17 @@ fn clash(one: &Caller, other: &Caller) -> Option<&'static str> {
     }
 }
 
-/// Formats a key for an error message. Text after a colon is hidden: it may be a secret with no space before it.
+/// Formats a key for an error message. Text after a colon is hidden: it may be a secret with no
+/// space before it.
 fn shown(key: &Value) -> String {
     let key = key.as_str().unwrap_or("?");
-    key.split(':').next().unwrap_or_default().chars().filter(|c| !c.is_control()).take(40).collect()
+    key.split(':')
+        .next()
+        .unwrap_or_default()
+        .chars()
+        .filter(|c| !c.is_control())
+        .take(40)
+        .collect()
 }
 
 /// The fields of one caller that are not read yet.
@@ -116,7 +148,9 @@ impl Fields {
     fn text(&mut self, field: &str) -> Result<Option<String>, String> {
         match self.left.remove(field) {
             None => Ok(None),
-            Some(Value::String(text)) if text.is_empty() => Err(self.error(format!("{field} is empty: fill it in"))),
+            Some(Value::String(text)) if text.is_empty() => {
+                Err(self.error(format!("{field} is empty: fill it in")))
+            }
             Some(Value::String(text)) => Ok(Some(text)),
             Some(_) => Err(self.error(format!("{field} is no text: put it in quotes"))),
         }
@@ -142,31 +176,43 @@ impl Fields {
     }
 
     fn credential(&mut self) -> Result<Credential, String> {
-        let (token, username, password) = (self.secret("token")?, self.text("username")?, self.secret("password")?);
+        let (token, username, password) = (
+            self.secret("token")?,
+            self.text("username")?,
+            self.secret("password")?,
+        );
         match (token, username, password) {
             (Some(token), None, None) => Ok(Credential::Token(token)),
-            (None, Some(name), Some(_)) if name.contains(':') => {
-                Err(self.error("username has a colon, which ends it in Basic authentication: leave it out"))
+            (None, Some(name), Some(_)) if name.contains(':') => Err(self.error(
+                "username has a colon, which ends it in Basic authentication: leave it out",
+            )),
+            (None, Some(name), Some(password)) => Ok(Credential::Password {
+                username: Digest::of(name.as_bytes()),
+                password,
+            }),
+            (Some(_), _, _) => {
+                Err(self.error("token stands beside username or password: make two callers of it"))
             }
-            (None, Some(name), Some(password)) => {
-                Ok(Credential::Password { username: Digest::of(name.as_bytes()), password })
+            (None, Some(_), None) => {
+                Err(self.error("username has no password: add password or password_sha256"))
             }
-            (Some(_), _, _) => Err(self.error("token stands beside username or password: make two callers of it")),
-            (None, Some(_), None) => Err(self.error("username has no password: add password or password_sha256")),
             (None, None, Some(_)) => Err(self.error("password has no username: add username")),
-            (None, None, None) => {
-                Err(self.error("token is missing: add token or token_sha256, or username with a password"))
-            }
+            (None, None, None) => Err(self
+                .error("token is missing: add token or token_sha256, or username with a password")),
         }
     }
 
     fn rights(&mut self) -> Result<Rights, String> {
         let mut rights = Rights::default();
         let Some(Value::Sequence(listed)) = self.left.remove("rights") else {
-            return Err(self.error("rights must be a list of some of read, write, alerts and admin"));
+            return Err(
+                self.error("rights must be a list of some of read, write, alerts and admin")
+            );
         };
         if listed.is_empty() {
-            return Err(self.error("rights is empty: list some of read, write, alerts and admin, or remove the caller"));
+            return Err(self.error(
+                "rights is empty: list some of read, write, alerts and admin, or remove the caller",
+            ));
         }
         for right in listed {
             match right.as_str() {
@@ -176,7 +222,9 @@ impl Fields {
                 Some("admin") => rights.admin = true,
                 _ => {
                     let right = shown(&right);
-                    return Err(self.error(format!("rights has `{right}`: there are read, write, alerts and admin")));
+                    return Err(self.error(format!(
+                        "rights has `{right}`: there are read, write, alerts and admin"
+                    )));
                 }
             }
         }
@@ -193,7 +241,9 @@ impl Fields {
             }
             None => return Ok(Tenants::These(Vec::new())),
             Some(_) if !uses_tenants => {
-                return Err(self.error("tenants are named, but rights has only admin: leave one out"));
+                return Err(
+                    self.error("tenants are named, but rights has only admin: leave one out")
+                );
             }
             Some(Value::String(all)) if all == "*" => return Ok(Tenants::All),
             Some(Value::Sequence(listed)) if !listed.is_empty() => listed,
@@ -208,7 +258,10 @@ impl Fields {
             if name == "*" {
                 return Err(self.error("tenants has \"*\" in a list: write tenants: \"*\" for all"));
             }
-            tenants.push(TenantId::new(name).map_err(|e| self.error(format!("tenants has {name:?}: {e}")))?);
+            tenants.push(
+                TenantId::new(name)
+                    .map_err(|e| self.error(format!("tenants has {name:?}: {e}")))?,
+            );
         }
         tenants.sort();
         tenants.dedup();
@@ -216,9 +269,17 @@ impl Fields {
     }
 
     fn check_names(&self) -> Result<(), String> {
-        let unknown = self.left.keys().find(|key| key.as_str().is_none_or(|key| !FIELDS.contains(&key)));
-        let Some(key) = unknown.map(shown) else { return Ok(()) };
-        let near = FIELDS.iter().map(|field| (strsim::damerau_levenshtein(field, &key), field)).min();
+        let unknown = self
+            .left
+            .keys()
+            .find(|key| key.as_str().is_none_or(|key| !FIELDS.contains(&key)));
+        let Some(key) = unknown.map(shown) else {
+            return Ok(());
+        };
+        let near = FIELDS
+            .iter()
+            .map(|field| (strsim::damerau_levenshtein(field, &key), field))
+            .min();
         let near = near.filter(|(distance, field)| *distance <= 1 + field.len() / 3);
         let near = match near {
             // More text follows the colon inside the key.
@@ -232,14 +293,22 @@ impl Fields {
 
 fn caller(entry: Value, at: usize) -> Result<Caller, String> {
     let Value::Mapping(left) = entry else {
-        return Err(format!("callers: entry {} has no fields: give it a name, a token, tenants and rights", at + 1));
+        return Err(format!(
+            "callers: entry {} has no fields: give it a name, a token, tenants and rights",
+            at + 1
+        ));
     };
-    let mut fields = Fields { caller: format!("number {}", at + 1), left };
+    let mut fields = Fields {
+        caller: format!("number {}", at + 1),
+        left,
+    };
     let Some(name) = fields.text("name")? else {
         return Err(fields.error("name is missing: answers and errors speak of the caller by it"));
     };
     if name.chars().any(char::is_control) || name.len() > 100 {
-        return Err(fields.error("name has control characters or more than 100 bytes: use a plain one"));
+        return Err(
+            fields.error("name has control characters or more than 100 bytes: use a plain one")
+        );
     }
     fields.caller = name.clone();
     // Check the names first, because a mistyped field also causes a "missing field" error.
@@ -247,7 +316,12 @@ fn caller(entry: Value, at: usize) -> Result<Caller, String> {
     let credential = fields.credential()?;
     let rights = fields.rights()?;
     let tenants = fields.tenants(rights)?;
-    Ok(Caller { name, credential, tenants, rights })
+    Ok(Caller {
+        name,
+        credential,
+        tenants,
+        rights,
+    })
 }
 
 #[cfg(test)]
@@ -269,10 +343,18 @@ mod tests {
     #[test]
     fn a_good_file_is_read() {
         let callers = parse(GOOD).unwrap();
-        let found = |authorization: &str| callers.find(authorization.as_bytes()).map(|c| c.name.clone());
+        let found = |authorization: &str| {
+            callers
+                .find(authorization.as_bytes())
+                .map(|c| c.name.clone())
+        };
         assert_eq!(found("Bearer s3cret-of-root").unwrap(), "root");
         assert_eq!(found("Basic Z3JhZmFuYTp0ZXN0").unwrap(), "grafana");
-        let tenants: Vec<String> = callers.callers.iter().map(Caller::tenants_in_words).collect();
+        let tenants: Vec<String> = callers
+            .callers
+            .iter()
+            .map(Caller::tenants_in_words)
+            .collect();
         assert_eq!(tenants, ["a", "a, b", "", "any"]);
         assert!(parse("callers: []").unwrap().callers.is_empty());
     }
@@ -282,36 +364,113 @@ mod tests {
         let with = |fields: &str| format!("callers:\n  - {{ name: shop, {fields} }}");
         let rest = "tenants: [a], rights: [read]";
         for (text, expected) in [
-            (with(&format!("tokn: hush, {rest}")), "caller shop: unknown field `tokn`: did you mean `token`?"),
-            (with(&format!("token:hush, {rest}")), "caller shop: unknown field `token`: put a space after its colon"),
-            (with(&format!("zebra: hush, {rest}")), "caller shop: unknown field `zebra`"),
-            (with(rest), "caller shop: token is missing: "),
-            (with(&format!("token: '', {rest}")), "caller shop: token is empty: "),
-            (with(&format!("token: 12345678, {rest}")), "caller shop: token is no text: put it in quotes"),
-            (with(&format!("token: 'hu sh', {rest}")), "caller shop: token has a character"),
-            (with(&format!("token: hush, token_sha256: ab, {rest}")), "caller shop: token and token_sha256 are both"),
-            (with(&format!("token_sha256: hush, {rest}")), "caller shop: token_sha256 must be the 64"),
-            (with(&format!("token: hush, username: u, {rest}")), "caller shop: token stands beside username"),
-            (with(&format!("username: u, {rest}")), "caller shop: username has no password"),
-            (with(&format!("password: hush, {rest}")), "caller shop: password has no username"),
-            (with(&format!("username: 'u:v', password: hush, {rest}")), "caller shop: username has a colon"),
             (
-                with(&format!("username: u, password: hush, password_sha256: x, {rest}")),
+                with(&format!("tokn: hush, {rest}")),
+                "caller shop: unknown field `tokn`: did you mean `token`?",
+            ),
+            (
+                with(&format!("token:hush, {rest}")),
+                "caller shop: unknown field `token`: put a space after its colon",
+            ),
+            (
+                with(&format!("zebra: hush, {rest}")),
+                "caller shop: unknown field `zebra`",
+            ),
+            (with(rest), "caller shop: token is missing: "),
+            (
+                with(&format!("token: '', {rest}")),
+                "caller shop: token is empty: ",
+            ),
+            (
+                with(&format!("token: 12345678, {rest}")),
+                "caller shop: token is no text: put it in quotes",
+            ),
+            (
+                with(&format!("token: 'hu sh', {rest}")),
+                "caller shop: token has a character",
+            ),
+            (
+                with(&format!("token: hush, token_sha256: ab, {rest}")),
+                "caller shop: token and token_sha256 are both",
+            ),
+            (
+                with(&format!("token_sha256: hush, {rest}")),
+                "caller shop: token_sha256 must be the 64",
+            ),
+            (
+                with(&format!("token: hush, username: u, {rest}")),
+                "caller shop: token stands beside username",
+            ),
+            (
+                with(&format!("username: u, {rest}")),
+                "caller shop: username has no password",
+            ),
+            (
+                with(&format!("password: hush, {rest}")),
+                "caller shop: password has no username",
+            ),
+            (
+                with(&format!("username: 'u:v', password: hush, {rest}")),
+                "caller shop: username has a colon",
+            ),
+            (
+                with(&format!(
+                    "username: u, password: hush, password_sha256: x, {rest}"
+                )),
                 "caller shop: password and password_sha256 are both there: keep one",
             ),
-            (with("token: hush, rights: [read]"), "caller shop: tenants is missing"),
-            (with("token: hush, rights: [read], tenants: []"), "caller shop: tenants must be a list"),
-            (with("token: hush, rights: [read], tenants: shop"), "caller shop: tenants must be a list"),
-            (with("token: hush, rights: [read], tenants: ['*']"), "caller shop: tenants has \"*\" in a list"),
-            (with("token: hush, rights: [read], tenants: ['a|b']"), "caller shop: tenants has \"a|b\""),
-            (with("token: hush, rights: [read], tenants: [7]"), "caller shop: tenants has a name that is no text"),
-            (with("token: hush, rights: [admin], tenants: [a]"), "caller shop: tenants are named, but rights"),
-            (with("token: hush, tenants: [a]"), "caller shop: rights must be a list"),
-            (with("token: hush, tenants: [a], rights: []"), "caller shop: rights is empty"),
-            (with("token: hush, tenants: [a], rights: [reed]"), "caller shop: rights has `reed`"),
-            (with("token: hush, tenants: [a], rights: read"), "caller shop: rights must be a list"),
-            (format!("callers:\n  - {{ token: hush, {rest} }}"), "caller number 1: name is missing"),
-            ("callers:\n  - hush".into(), "callers: entry 1 has no fields"),
+            (
+                with("token: hush, rights: [read]"),
+                "caller shop: tenants is missing",
+            ),
+            (
+                with("token: hush, rights: [read], tenants: []"),
+                "caller shop: tenants must be a list",
+            ),
+            (
+                with("token: hush, rights: [read], tenants: shop"),
+                "caller shop: tenants must be a list",
+            ),
+            (
+                with("token: hush, rights: [read], tenants: ['*']"),
+                "caller shop: tenants has \"*\" in a list",
+            ),
+            (
+                with("token: hush, rights: [read], tenants: ['a|b']"),
+                "caller shop: tenants has \"a|b\"",
+            ),
+            (
+                with("token: hush, rights: [read], tenants: [7]"),
+                "caller shop: tenants has a name that is no text",
+            ),
+            (
+                with("token: hush, rights: [admin], tenants: [a]"),
+                "caller shop: tenants are named, but rights",
+            ),
+            (
+                with("token: hush, tenants: [a]"),
+                "caller shop: rights must be a list",
+            ),
+            (
+                with("token: hush, tenants: [a], rights: []"),
+                "caller shop: rights is empty",
+            ),
+            (
+                with("token: hush, tenants: [a], rights: [reed]"),
+                "caller shop: rights has `reed`",
+            ),
+            (
+                with("token: hush, tenants: [a], rights: read"),
+                "caller shop: rights must be a list",
+            ),
+            (
+                format!("callers:\n  - {{ token: hush, {rest} }}"),
+                "caller number 1: name is missing",
+            ),
+            (
+                "callers:\n  - hush".into(),
+                "callers: entry 1 has no fields",
+            ),
             ("callers:".into(), "`callers` must be a list"),
             ("caller: []".into(), "unknown key `caller`"),
             ("hush".into(), "it must have one key, `callers`"),
@@ -332,7 +491,10 @@ mod tests {
             let error = parse(&text).err().unwrap();
             assert!(error.starts_with(expected), "{text}:\n{error}\n{expected}");
             let secrets = ["hush", "hu sh", "12345678", "s3cret"];
-            assert!(secrets.iter().all(|secret| !error.contains(secret)), "{error}");
+            assert!(
+                secrets.iter().all(|secret| !error.contains(secret)),
+                "{error}"
+            );
         }
     }
 }

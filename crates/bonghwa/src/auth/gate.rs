@@ -1,5 +1,5 @@
-//! The gate in front of a listener's routes. It authenticates the caller, checks its permissions, and resolves the
-//! tenants.
+//! The gate in front of a listener's routes. It authenticates the caller, checks its permissions,
+//! and resolves the tenants.
 
 use std::sync::{Arc, LazyLock, OnceLock};
 
@@ -20,7 +20,8 @@ use super::watch::Watched;
 use crate::config;
 use crate::tenancy::Tenancy;
 
-/// The header that names a request's tenants. The gate overwrites it with the tenants that it resolved.
+/// The header that names a request's tenants. The gate overwrites it with the tenants that it
+/// resolved.
 const TENANT: &str = "x-scope-orgid";
 
 static REFUSED: LazyLock<Option<IntCounterVec>> = LazyLock::new(|| {
@@ -53,7 +54,11 @@ struct Refusal {
 
 impl Refusal {
     fn new(status: StatusCode, reason: &'static str, message: impl Into<String>) -> Self {
-        Refusal { status, reason, message: message.into() }
+        Refusal {
+            status,
+            reason,
+            message: message.into(),
+        }
     }
 }
 
@@ -64,7 +69,11 @@ impl Gate {
             true => Some(Watched::open(&options.file).context("auth.file")?),
             false => None,
         };
-        Ok(Arc::new(Gate { callers, tenancy, stored: OnceLock::new() }))
+        Ok(Arc::new(Gate {
+            callers,
+            tenancy,
+            stored: OnceLock::new(),
+        }))
     }
 
     /// Tells the gate which tenants have data. With `tenancy: single`, queries read all of them.
@@ -72,24 +81,35 @@ impl Gate {
         self.stored.get_or_init(|| tenants);
     }
 
-    /// Returns the tenants of a request with `tenancy: single`. A caller still reads only the tenants that it may read.
+    /// Returns the tenants of a request with `tenancy: single`. A caller still reads only the
+    /// tenants that it may read.
     fn of_one_team(&self, needs: Needs, request: &Request) -> Option<HeaderValue> {
-        // PromQL and LogQL label each series with its tenant if they read several, so they get only those with their data.
+        // PromQL and LogQL label each series with its tenant if they read several, so they get only
+        // those with their data.
         let signals = match request.uri().path() {
             // All writes go to the default tenant, so only its overrides apply.
             "/api/overrides" | "/tempo/api/overrides" => &[][..],
             path if path.starts_with("/loki/") => &[Signal::Logs],
-            path if ["/api/search", "/api/v2/search", "/api/metrics/", "/jaeger/api/"]
-                .iter()
-                .any(|api| path.contains(api)) =>
+            path if [
+                "/api/search",
+                "/api/v2/search",
+                "/api/metrics/",
+                "/jaeger/api/",
+            ]
+            .iter()
+            .any(|api| path.contains(api)) =>
             {
                 &[Signal::Traces]
             }
             path if path.ends_with("/sql") || path.contains("/traces/") => &Signal::ALL,
             _ => &[Signal::Metrics],
         };
-        let mut tenants =
-            self.stored.get().filter(|_| needs == Needs::Read).map(|stored| stored.with(signals)).unwrap_or_default();
+        let mut tenants = self
+            .stored
+            .get()
+            .filter(|_| needs == Needs::Read)
+            .map(|stored| stored.with(signals))
+            .unwrap_or_default();
         if let Some(callers) = self.callers.as_ref().map(Watched::current) {
             let caller = callers.find(request.headers().get(header::AUTHORIZATION)?.as_bytes())?;
             tenants.retain(|tenant| caller.stranger(&tenant.into()).is_none());
@@ -108,7 +128,9 @@ impl Gate {
     }
 
     async fn pass(&self, speaks: Speaks, mut request: Request, next: Next) -> Response {
-        let Some(needs) = routes::needs(request.uri().path()) else { return speaks.not_served(&request) };
+        let Some(needs) = routes::needs(request.uri().path()) else {
+            return speaks.not_served(&request);
+        };
         if self.tenancy == Tenancy::Single
             && needs != Needs::Admin
             && let Some(tenants) = self.of_one_team(needs, &request)
@@ -116,7 +138,9 @@ impl Gate {
             request.headers_mut().insert(TENANT, tenants);
         }
         let needs = needs.of(request.method());
-        let Some(callers) = &self.callers else { return next.run(request).await };
+        let Some(callers) = &self.callers else {
+            return next.run(request).await;
+        };
         let decided = decide(&callers.current(), needs, &request);
         match decided {
             Ok(tenants) => {
@@ -133,7 +157,12 @@ impl Gate {
                 if let Some(refused) = &*REFUSED {
                     refused.with_label_values(&[refusal.reason]).inc();
                 }
-                tracing::debug!(path = request.uri().path(), reason = refusal.reason, "{}", refusal.message);
+                tracing::debug!(
+                    path = request.uri().path(),
+                    reason = refusal.reason,
+                    "{}",
+                    refusal.message
+                );
                 speaks.refuse(needs, request.headers(), refusal)
             }
         }
@@ -141,7 +170,11 @@ impl Gate {
 }
 
 /// Authorizes a request. Returns its tenants as a header value.
-fn decide(callers: &Callers, needs: Needs, request: &Request) -> Result<Option<HeaderValue>, Refusal> {
+fn decide(
+    callers: &Callers,
+    needs: Needs,
+    request: &Request,
+) -> Result<Option<HeaderValue>, Refusal> {
     if needs == Needs::Nothing {
         return Ok(None);
     }
@@ -154,7 +187,11 @@ fn decide(callers: &Callers, needs: Needs, request: &Request) -> Result<Option<H
     let Some(caller) = caller else {
         let message = "Authorization has no valid credentials: send `Bearer TOKEN`, or Basic with user name and \
                        password, of a caller in auth.file";
-        return Err(Refusal::new(StatusCode::UNAUTHORIZED, "credentials", message));
+        return Err(Refusal::new(
+            StatusCode::UNAUTHORIZED,
+            "credentials",
+            message,
+        ));
     };
     let name = &caller.name;
     if let Some(right) = caller.lacks(needs) {
@@ -198,16 +235,22 @@ fn named(headers: &HeaderMap) -> Result<Option<TenantSet>, Refusal> {
     match (values.next(), values.next()) {
         (Some(only), None) => {
             let names = String::from_utf8_lossy(only.as_bytes());
-            TenantSet::parse(&names).map(Some).map_err(|error| bad(error.to_string()))
+            TenantSet::parse(&names)
+                .map(Some)
+                .map_err(|error| bad(error.to_string()))
         }
-        (Some(_), Some(_)) => Err(bad("X-Scope-OrgID is there twice: send it once, several tenants as a|b".to_owned())),
+        (Some(_), Some(_)) => Err(bad(
+            "X-Scope-OrgID is there twice: send it once, several tenants as a|b".to_owned(),
+        )),
         (None, _) => Ok(None),
     }
 }
 
 /// Encodes tenants as the header value that handlers read.
 fn as_header(tenants: &TenantSet) -> Result<Option<HeaderValue>, Refusal> {
-    HeaderValue::from_str(&tenants.to_string()).map(Some).map_err(|error| bad(error.to_string()))
+    HeaderValue::from_str(&tenants.to_string())
+        .map(Some)
+        .map_err(|error| bad(error.to_string()))
 }
 
 fn bad(message: String) -> Refusal {
@@ -230,10 +273,14 @@ impl Speaks {
     }
 
     fn refuse(self, needs: Needs, headers: &HeaderMap, refusal: Refusal) -> Response {
-        let Refusal { status, message, .. } = refusal;
+        let Refusal {
+            status, message, ..
+        } = refusal;
         let mut response = match (self, needs) {
             (Speaks::Grpc, _) => return bonghwa_distributor::grpc::refuse(status, &message),
-            (Speaks::Http, Needs::Write) => bonghwa_distributor::http::refuse(headers, status, &message),
+            (Speaks::Http, Needs::Write) => {
+                bonghwa_distributor::http::refuse(headers, status, &message)
+            }
             (Speaks::Http, _) => {
                 let kind = match status {
                     StatusCode::UNAUTHORIZED => "unauthorized",
@@ -245,8 +292,13 @@ impl Speaks {
             }
         };
         if status == StatusCode::UNAUTHORIZED {
-            for scheme in ["Bearer realm=\"bonghwa\"", "Basic realm=\"bonghwa\", charset=\"UTF-8\""] {
-                response.headers_mut().append(header::WWW_AUTHENTICATE, HeaderValue::from_static(scheme));
+            for scheme in [
+                "Bearer realm=\"bonghwa\"",
+                "Basic realm=\"bonghwa\", charset=\"UTF-8\"",
+            ] {
+                response
+                    .headers_mut()
+                    .append(header::WWW_AUTHENTICATE, HeaderValue::from_static(scheme));
             }
         }
         response
@@ -273,15 +325,29 @@ mod tests {
     async fn gate(enabled: bool) -> Arc<Gate> {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), CALLERS).unwrap();
-        Gate::open(&config::Auth { enabled, file: file.path().to_owned() }, Tenancy::Multi).unwrap()
+        Gate::open(
+            &config::Auth {
+                enabled,
+                file: file.path().to_owned(),
+            },
+            Tenancy::Multi,
+        )
+        .unwrap()
     }
 
     /// Builds routes that answer with the tenants that reach them.
     fn echo() -> Router {
         let echo = |headers: HeaderMap| async move {
-            let tenants = headers.get_all(TENANT).iter().map(|t| t.to_str().unwrap().to_owned());
+            let tenants = headers
+                .get_all(TENANT)
+                .iter()
+                .map(|t| t.to_str().unwrap().to_owned());
             let hidden = headers.get(header::AUTHORIZATION).is_none();
-            format!("{}{}", tenants.collect::<Vec<_>>().join("+"), if hidden { "" } else { " and Authorization" })
+            format!(
+                "{}{}",
+                tenants.collect::<Vec<_>>().join("+"),
+                if hidden { "" } else { " and Authorization" }
+            )
         };
         Router::new()
             .route("/ready", get(echo))
@@ -293,14 +359,30 @@ mod tests {
     }
 
     async fn send(gate: &Arc<Gate>, path: &str, headers: &[(&str, &str)]) -> (u16, String) {
-        let method = if matches!(path, "/v1/logs" | "/admin/flush") { "POST" } else { "GET" };
-        let request =
-            headers.iter().fold(http::Request::builder().method(method).uri(path), |r, (k, v)| r.header(*k, *v));
-        let response = gate.guard(echo(), Speaks::Http).oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
+        let method = if matches!(path, "/v1/logs" | "/admin/flush") {
+            "POST"
+        } else {
+            "GET"
+        };
+        let request = headers.iter().fold(
+            http::Request::builder().method(method).uri(path),
+            |r, (k, v)| r.header(*k, *v),
+        );
+        let response = gate
+            .guard(echo(), Speaks::Http)
+            .oneshot(request.body(Body::empty()).unwrap())
+            .await
+            .unwrap();
         let status = response.status().as_u16();
-        let challenged = response.headers().get_all(header::WWW_AUTHENTICATE).iter().count();
+        let challenged = response
+            .headers()
+            .get_all(header::WWW_AUTHENTICATE)
+            .iter()
+            .count();
         assert_eq!(challenged, if status == 401 { 2 } else { 0 }, "{path}");
-        let body = axum::body::to_bytes(response.into_body(), 10_000).await.unwrap();
+        let body = axum::body::to_bytes(response.into_body(), 10_000)
+            .await
+            .unwrap();
         (status, String::from_utf8_lossy(&body).into_owned())
     }
 
@@ -309,18 +391,48 @@ mod tests {
         let gate = gate(true).await;
         for (token, path, tenants, status, words) in [
             ("", "/ready", &["x"][..], 200, ""),
-            ("", "/api/v1/sql", &[], 401, "Authorization has no valid credentials"),
+            (
+                "",
+                "/api/v1/sql",
+                &[],
+                401,
+                "Authorization has no valid credentials",
+            ),
             ("nobody", "/api/v1/sql", &["a"], 401, "Authorization"),
             ("reader", "/api/v1/sql", &[], 200, "a"),
             ("reader", "/api/v1/sql", &["a"], 200, "a"),
             ("reader", "/api/v1/sql", &["a|a"], 200, "a"),
-            ("reader", "/api/v1/sql", &["b"], 403, "tenant b, which caller reader may not use"),
+            (
+                "reader",
+                "/api/v1/sql",
+                &["b"],
+                403,
+                "tenant b, which caller reader may not use",
+            ),
             ("reader", "/api/v1/sql", &["a|b"], 403, "tenant b"),
             ("reader", "/api/v1/sql", &["a", "b"], 400, "twice"),
             ("reader", "/api/v1/sql", &["a/b"], 400, "X-Scope-OrgID"),
-            ("reader", "/api/v1/sql", &[""], 400, "X-Scope-OrgID is empty"),
-            ("reader", "/v1/logs", &[], 403, "lacks the right `write` that /v1/logs needs"),
-            ("reader", "/metrics", &[], 403, "`admin`, or `read` for all tenants"),
+            (
+                "reader",
+                "/api/v1/sql",
+                &[""],
+                400,
+                "X-Scope-OrgID is empty",
+            ),
+            (
+                "reader",
+                "/v1/logs",
+                &[],
+                403,
+                "lacks the right `write` that /v1/logs needs",
+            ),
+            (
+                "reader",
+                "/metrics",
+                &[],
+                403,
+                "`admin`, or `read` for all tenants",
+            ),
             ("reader", "/admin/flush", &[], 403, "the right `admin`"),
             ("writer", "/v1/logs", &[], 200, "a"),
             ("writer", "/v1/logs", &["b"], 403, "tenant b"),
@@ -343,7 +455,10 @@ mod tests {
             ("", "/nowhere", &[], 404, "not served"),
         ] {
             let bearer = format!("Bearer {token}");
-            let mut headers: Vec<(&str, &str)> = tenants.iter().map(|tenant| ("x-scope-orgid", *tenant)).collect();
+            let mut headers: Vec<(&str, &str)> = tenants
+                .iter()
+                .map(|tenant| ("x-scope-orgid", *tenant))
+                .collect();
             headers.extend((!token.is_empty()).then_some(("authorization", bearer.as_str())));
             let (found, body) = send(&gate, path, &headers).await;
             assert_eq!(found, status, "{token} {path} {tenants:?}: {body}");
@@ -353,7 +468,10 @@ mod tests {
                 assert!(body.contains(words), "{token} {path} {tenants:?}: {body}");
             }
         }
-        let twice = [("authorization", "Bearer reader"), ("authorization", "Bearer admin")];
+        let twice = [
+            ("authorization", "Bearer reader"),
+            ("authorization", "Bearer admin"),
+        ];
         assert_eq!(send(&gate, "/api/v1/sql", &twice).await.0, 401);
     }
 
@@ -364,9 +482,18 @@ mod tests {
             ("/api/v1/sql", &[("x-scope-orgid", "b")][..], 200, "b"),
             ("/api/v1/sql", &[], 200, ""),
             ("/admin/flush", &[], 200, ""),
-            ("/undecided", &[], 404, "GET /undecided is not served here\n"),
+            (
+                "/undecided",
+                &[],
+                404,
+                "GET /undecided is not served here\n",
+            ),
         ] {
-            assert_eq!(send(&gate, path, headers).await, (status, body.to_owned()), "{path}");
+            assert_eq!(
+                send(&gate, path, headers).await,
+                (status, body.to_owned()),
+                "{path}"
+            );
         }
     }
 
@@ -378,12 +505,22 @@ mod tests {
             (path, &[] as &[(&str, &str)], "16"),
             (path, &[("authorization", "Bearer reader")], "7"),
             (path, &[("authorization", "Bearer both")], "3"),
-            ("/grpc.health.v1.Health/Check", &[("authorization", "Bearer both")], "12"),
+            (
+                "/grpc.health.v1.Health/Check",
+                &[("authorization", "Bearer both")],
+                "12",
+            ),
         ] {
             let router = Router::new().route(path, post(|| async { "" }));
-            let request = headers.iter().fold(http::Request::post(path), |r, (k, v)| r.header(*k, *v));
+            let request = headers
+                .iter()
+                .fold(http::Request::post(path), |r, (k, v)| r.header(*k, *v));
             let request = request.body(Body::empty()).unwrap();
-            let response = gate.guard(router, Speaks::Grpc).oneshot(request).await.unwrap();
+            let response = gate
+                .guard(router, Speaks::Grpc)
+                .oneshot(request)
+                .await
+                .unwrap();
             let code = response.headers()["grpc-status"].to_str().unwrap();
             assert_eq!((response.status().as_u16(), code), (200, status), "{path}");
             assert!(response.headers().contains_key("grpc-message"));

@@ -1,8 +1,8 @@
-//! Authentication and authorization. A file lists the callers with their secrets, tenants and permissions. Each route
-//! requires a permission. A gate checks it on every public listener.
+//! Authentication and authorization. A file lists the callers with their secrets, tenants and
+//! permissions. Each route requires a permission. A gate checks it on every public listener.
 //!
-//! `gate::Gate` looks up a request's path in [`routes`] and its caller in [`callers`]. It then decides whether the
-//! request may proceed, and for which tenants.
+//! `gate::Gate` looks up a request's path in [`routes`] and its caller in [`callers`]. It then
+//! decides whether the request may proceed, and for which tenants.
 
 mod callers;
 mod file;

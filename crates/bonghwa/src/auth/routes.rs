@@ -1,5 +1,5 @@
-//! The permission that each route requires. No listener serves a path that is missing here, even with authentication
-//! off. This forces an access decision for every new route.
+//! The permission that each route requires. No listener serves a path that is missing here, even
+//! with authentication off. This forces an access decision for every new route.
 
 use std::sync::LazyLock;
 
@@ -14,7 +14,8 @@ pub enum Needs {
     Read,
     /// The permission `write`, for the one tenant that the request names.
     Write,
-    /// The permission `admin`, or `read` for all tenants: the answer names nodes and tenants, but shows no records.
+    /// The permission `admin`, or `read` for all tenants: the answer names nodes and tenants, but
+    /// shows no records.
     Overview,
     /// The permission `admin`. It covers any tenant that the request names, and the whole cluster.
     Admin,
@@ -111,7 +112,10 @@ pub const ROUTES: &[(&str, Needs)] = &[
     ("/prometheus/api/v1/status/config", Needs::Admin),
     ("/prometheus/api/v1/status/flags", Needs::Admin),
     ("/prometheus/api/v1/admin/tsdb/delete_series", Needs::Admin),
-    ("/prometheus/api/v1/admin/tsdb/clean_tombstones", Needs::Admin),
+    (
+        "/prometheus/api/v1/admin/tsdb/clean_tombstones",
+        Needs::Admin,
+    ),
     ("/prometheus/api/v1/admin/tsdb/snapshot", Needs::Admin),
     ("/prometheus/api/v1/targets", Needs::Read),
     ("/prometheus/api/v1/targets/metadata", Needs::Read),
@@ -170,8 +174,14 @@ pub const ROUTES: &[(&str, Needs)] = &[
     ("/alertmanager/api/v2/silences", Needs::Alerts),
     ("/alertmanager/api/v2/silence/{id}", Needs::Alerts),
     ("/mimir/prometheus/config/v1/rules", Needs::Alerts),
-    ("/mimir/prometheus/config/v1/rules/{namespace}", Needs::Alerts),
-    ("/mimir/prometheus/config/v1/rules/{namespace}/{group}", Needs::Alerts),
+    (
+        "/mimir/prometheus/config/v1/rules/{namespace}",
+        Needs::Alerts,
+    ),
+    (
+        "/mimir/prometheus/config/v1/rules/{namespace}/{group}",
+        Needs::Alerts,
+    ),
     // This route shows the secrets of receivers.
     ("/mimir/api/v1/alerts", Needs::Manage),
     // The alert's id serves as the credential.
@@ -209,7 +219,10 @@ pub const ROUTES: &[(&str, Needs)] = &[
     ("/loki/api/v1/loki/api/v1/patterns", Needs::Read),
     ("/loki/api/v1/loki/api/v1/detected_labels", Needs::Read),
     ("/loki/api/v1/loki/api/v1/detected_fields", Needs::Read),
-    ("/loki/api/v1/loki/api/v1/detected_field/{name}/values", Needs::Read),
+    (
+        "/loki/api/v1/loki/api/v1/detected_field/{name}/values",
+        Needs::Read,
+    ),
     ("/loki/api/v1/loki/api/v1/format_query", Needs::Read),
     ("/loki/api/v1/loki/api/v1/status/buildinfo", Needs::Read),
     ("/loki/api/v1/loki/api/v1/drilldown-limits", Needs::Read),
@@ -239,22 +252,34 @@ pub const ROUTES: &[(&str, Needs)] = &[
     ("/api/v1/push", Needs::Write),
     ("/prometheus/api/v1/write", Needs::Write),
     ("/prometheus/api/v1/push", Needs::Write),
-    ("/opentelemetry.proto.collector.logs.v1.LogsService/Export", Needs::Write),
-    ("/opentelemetry.proto.collector.metrics.v1.MetricsService/Export", Needs::Write),
-    ("/opentelemetry.proto.collector.trace.v1.TraceService/Export", Needs::Write),
+    (
+        "/opentelemetry.proto.collector.logs.v1.LogsService/Export",
+        Needs::Write,
+    ),
+    (
+        "/opentelemetry.proto.collector.metrics.v1.MetricsService/Export",
+        Needs::Write,
+    ),
+    (
+        "/opentelemetry.proto.collector.trace.v1.TraceService/Export",
+        Needs::Write,
+    ),
 ];
 
 static BY_PATH: LazyLock<Router<Needs>> = LazyLock::new(|| {
     let mut router = Router::new();
     for (path, needs) in ROUTES {
         if let Err(error) = router.insert(*path, *needs) {
-            unreachable!("the paths are constants of this file, and a test inserts them: {path}: {error}");
+            unreachable!(
+                "the paths are constants of this file, and a test inserts them: {path}: {error}"
+            );
         }
     }
     router
 });
 
-/// Returns the permission that a path requires, matched as in axum's router. `None` if the path must not be served.
+/// Returns the permission that a path requires, matched as in axum's router. `None` if the path
+/// must not be served.
 pub fn needs(path: &str) -> Option<Needs> {
     BY_PATH.at(path).ok().map(|found| *found.value)
 }

@@ -11,8 +11,8 @@ use prometheus::{IntGauge, register_int_gauge};
 use super::callers::{Callers, Digest};
 use super::file::{self, FileError};
 
-/// How often the file is read. It is small and stays in the page cache. Comparing content is more reliable than
-/// comparing modification times, for example when a mounted secret swaps a symlink.
+/// How often the file is read. It is small and stays in the page cache. Comparing content is more
+/// reliable than comparing modification times, for example when a mounted secret swaps a symlink.
 const LOOK: Duration = Duration::from_secs(1);
 
 static BROKEN: LazyLock<Option<IntGauge>> = LazyLock::new(|| {
@@ -31,7 +31,10 @@ impl Watched {
     pub(super) fn open(path: &Path) -> Result<Self, FileError> {
         let callers = Arc::new(RwLock::new(Arc::new(file::read(path)?)));
         let task = seam::spawn(follow(path.to_owned(), callers.clone()));
-        Ok(Watched { callers, _task: task })
+        Ok(Watched {
+            callers,
+            _task: task,
+        })
     }
 
     pub(super) fn current(&self) -> Arc<Callers> {
@@ -40,8 +43,8 @@ impl Watched {
 }
 
 async fn follow(path: PathBuf, callers: Arc<RwLock<Arc<Callers>>>) {
-    // An inner `None` means unreadable. The first poll always reloads, because the file may have changed since it was
-    // opened.
+    // An inner `None` means unreadable. The first poll always reloads, because the file may have
+    // changed since it was opened.
     let mut seen: Option<Option<Digest>> = None;
     loop {
         let bytes = tokio::fs::read(&path).await;
@@ -54,7 +57,10 @@ async fn follow(path: PathBuf, callers: Arc<RwLock<Arc<Callers>>>) {
         if !same {
             let read = match bytes {
                 Ok(bytes) => file::of_bytes(&path, &bytes),
-                Err(source) => Err(FileError::Unreadable { path: path.display().to_string(), source }),
+                Err(source) => Err(FileError::Unreadable {
+                    path: path.display().to_string(),
+                    source,
+                }),
             };
             let broken = read.is_err();
             match read {
@@ -63,7 +69,9 @@ async fn follow(path: PathBuf, callers: Arc<RwLock<Arc<Callers>>>) {
                     *callers.write() = Arc::new(read);
                     tracing::info!(file = %path.display(), callers = count, "auth.file is read");
                 }
-                Err(error) => tracing::error!(%error, "auth.file: the callers stay as they were before it changed"),
+                Err(error) => {
+                    tracing::error!(%error, "auth.file: the callers stay as they were before it changed")
+                }
             }
             if let Some(gauge) = &*BROKEN {
                 gauge.set(i64::from(broken));
@@ -94,11 +102,19 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let write = |text: &str| std::fs::write(file.path(), text).unwrap();
         let of = |tokens: &[&str]| {
-            let caller = |t: &&str| format!("  - {{ name: {t}, token: {t}, tenants: [a], rights: [read] }}\n");
-            format!("callers:\n{}", tokens.iter().map(caller).collect::<String>())
+            let caller = |t: &&str| {
+                format!("  - {{ name: {t}, token: {t}, tenants: [a], rights: [read] }}\n")
+            };
+            format!(
+                "callers:\n{}",
+                tokens.iter().map(caller).collect::<String>()
+            )
         };
         write("callers: 7");
-        assert!(Watched::open(file.path()).is_err(), "a start with a broken file is refused");
+        assert!(
+            Watched::open(file.path()).is_err(),
+            "a start with a broken file is refused"
+        );
         write(&of(&["one"]));
         let watched = Watched::open(file.path()).unwrap();
         until(&watched, "one", true).await;

@@ -34,8 +34,8 @@ pub enum AlertCommand {
         #[command(flatten)]
         address: Address,
     },
-    /// Send a test alert to a receiver, and print the provider's answer. It takes the flags of `serve`, and needs no
-    /// server.
+    /// Send a test alert to a receiver, and print the provider's answer. It takes the flags of
+    /// `serve`, and needs no server.
     Test {
         /// A receiver of the Alertmanager file. The chat of --telegram-chat-id is named `telegram`.
         receiver: String,
@@ -49,14 +49,29 @@ pub async fn run(command: AlertCommand) -> Result<()> {
     let now = seam::unix_nanos() / 1_000_000;
     match command {
         AlertCommand::List(address) => {
-            let alerts: Vec<Value> = address.send(address.get("/api/v2/alerts")).await?.json().await?;
+            let alerts: Vec<Value> = address
+                .send(address.get("/api/v2/alerts"))
+                .await?
+                .json()
+                .await?;
             table::print(&alerts.iter().map(row).collect::<Result<Vec<_>>>()?)
         }
-        AlertCommand::Silence { matchers, duration, comment, author, address } => {
-            let matchers: Vec<SilenceMatcher> = Matchers::parse(&matchers).map_err(Error::msg)?.into();
+        AlertCommand::Silence {
+            matchers,
+            duration,
+            comment,
+            author,
+            address,
+        } => {
+            let matchers: Vec<SilenceMatcher> =
+                Matchers::parse(&matchers).map_err(Error::msg)?.into();
             let end = rfc3339(now + duration.millis());
             let silence = json!({ "matchers": matchers, "endsAt": end, "comment": comment, "createdBy": author });
-            let answer: Value = address.send(address.post("/api/v2/silences").json(&silence)).await?.json().await?;
+            let answer: Value = address
+                .send(address.post("/api/v2/silences").json(&silence))
+                .await?
+                .json()
+                .await?;
             println!("{}", answer["silenceID"].as_str().unwrap_or_default());
             Ok(())
         }
@@ -70,31 +85,62 @@ fn row(alert: &Value) -> Result<Row> {
         ("alert", labels.remove("alertname").into()),
         ("state", alert["status"]["state"].clone()),
         ("since", alert["startsAt"].clone()),
-        ("labels", labels.iter().map(|(name, value)| format!("{name}={}", clip(value, 40))).collect()),
-        ("summary", alert["annotations"]["summary"].as_str().map(|text| clip(text, 80)).into()),
+        (
+            "labels",
+            labels
+                .iter()
+                .map(|(name, value)| format!("{name}={}", clip(value, 40)))
+                .collect(),
+        ),
+        (
+            "summary",
+            alert["annotations"]["summary"]
+                .as_str()
+                .map(|text| clip(text, 80))
+                .into(),
+        ),
     ];
     Ok(Row(cells.map(|(name, value)| (name.into(), value)).into()))
 }
 
 async fn test(receiver: &str, config: &Config, now: i64) -> Result<()> {
     let options = config.ruler_options();
-    let remedy =
-        "no receiver is configured: give --alertmanager-config, or --telegram-bot-token-file and --telegram-chat-id";
-    let loaded = options.receivers.context(remedy)?.load().map_err(Error::msg)?;
-    loaded.problems.iter().chain(&loaded.unsupported).for_each(|problem| eprintln!("{problem}"));
+    let remedy = "no receiver is configured: give --alertmanager-config, or --telegram-bot-token-file and --telegram-chat-id";
+    let loaded = options
+        .receivers
+        .context(remedy)?
+        .load()
+        .map_err(Error::msg)?;
+    loaded
+        .problems
+        .iter()
+        .chain(&loaded.unsupported)
+        .for_each(|problem| eprintln!("{problem}"));
     let known = loaded.routing.receivers.join(", ");
     let integrations = loaded
         .receivers
         .get(receiver)
         .with_context(|| format!("there is no receiver {receiver:?}: name one of {known}"))?;
-    ensure!(!integrations.is_empty(), "receiver {receiver:?} has no integration that works");
-    let (sample, mut all_sent) = (Notification::sample(receiver, (*options.site).clone(), now), true);
+    ensure!(
+        !integrations.is_empty(),
+        "receiver {receiver:?} has no integration that works"
+    );
+    let (sample, mut all_sent) = (
+        Notification::sample(receiver, (*options.site).clone(), now),
+        true,
+    );
     for integration in integrations {
         let sent = integration.send(&sample, None, &mut Pace::default()).await;
-        all_sent &= sent.as_ref().is_ok_and(|receipt| receipt.problems.is_empty());
-        let lines = sent
-            .map_or_else(|failure| vec![failure.message], |receipt| [vec![receipt.answer], receipt.problems].concat());
-        lines.iter().for_each(|line| println!("{}: {line}", integration.name));
+        all_sent &= sent
+            .as_ref()
+            .is_ok_and(|receipt| receipt.problems.is_empty());
+        let lines = sent.map_or_else(
+            |failure| vec![failure.message],
+            |receipt| [vec![receipt.answer], receipt.problems].concat(),
+        );
+        lines
+            .iter()
+            .for_each(|line| println!("{}: {line}", integration.name));
     }
     ensure!(all_sent, "the sample was not sent as configured");
     Ok(())

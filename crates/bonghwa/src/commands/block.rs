@@ -16,7 +16,9 @@ use crate::storage;
 
 /// Prints a block's metadata.
 pub async fn inspect(file: &Path) -> Result<()> {
-    let file = file.canonicalize().with_context(|| format!("reading {}", file.display()))?;
+    let file = file
+        .canonicalize()
+        .with_context(|| format!("reading {}", file.display()))?;
     let store: Arc<dyn ObjectStore> = Arc::new(LocalFileSystem::new());
     let path = object_store::path::Path::from_absolute_path(&file)?;
     let inspection = bonghwa_block::inspect(&store, path.as_ref()).await?;
@@ -26,7 +28,8 @@ pub async fn inspect(file: &Path) -> Result<()> {
 
 /// Prints a line for each damaged block, and the counts.
 pub async fn verify(paths: &[PathBuf], config: &Config) -> Result<()> {
-    let (mut counts, files): (Counts, Arc<dyn ObjectStore>) = (Counts::default(), Arc::new(LocalFileSystem::new()));
+    let (mut counts, files): (Counts, Arc<dyn ObjectStore>) =
+        (Counts::default(), Arc::new(LocalFileSystem::new()));
     for path in paths {
         let object = object_store::path::Path::from_filesystem_path(path)
             .with_context(|| format!("reading {}", path.display()))?;
@@ -38,13 +41,25 @@ pub async fn verify(paths: &[PathBuf], config: &Config) -> Result<()> {
     if paths.is_empty() {
         let store = storage::open(config)?.store;
         for signal in Signal::ALL {
-            counts.add_all(&store, storage::objects(&*store, signal)).await?;
+            counts
+                .add_all(&store, storage::objects(&*store, signal))
+                .await?;
         }
     }
-    let Counts { whole, without_checksums, damaged } = counts;
+    let Counts {
+        whole,
+        without_checksums,
+        damaged,
+    } = counts;
     println!("whole: {whole}, without checksums: {without_checksums}, damaged: {damaged}");
-    ensure!(whole + without_checksums + damaged > 0, "no block was found: name files, --data-dir or --object-store");
-    ensure!(damaged == 0, "restore the damaged blocks from a backup of the object store");
+    ensure!(
+        whole + without_checksums + damaged > 0,
+        "no block was found: name files, --data-dir or --object-store"
+    );
+    ensure!(
+        damaged == 0,
+        "restore the damaged blocks from a backup of the object store"
+    );
     Ok(())
 }
 
@@ -74,7 +89,10 @@ impl Counts {
             Ok(Verified::Whole) => self.whole += 1,
             Ok(Verified::WithoutChecksums) => self.without_checksums += 1,
             // A compactor has replaced the block since it was listed.
-            Err(BlockError::Store { source: object_store::Error::NotFound { .. }, .. }) => {}
+            Err(BlockError::Store {
+                source: object_store::Error::NotFound { .. },
+                ..
+            }) => {}
             Err(error @ BlockError::Damaged { .. }) => {
                 println!("{error}");
                 self.damaged += 1;

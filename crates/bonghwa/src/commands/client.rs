@@ -9,7 +9,12 @@ use serde_json::Value;
 #[derive(Args)]
 pub struct Address {
     /// URL of the server's HTTP API.
-    #[arg(long, env = "BONGHWA_ADDRESS", default_value = "http://127.0.0.1:7800", global = true)]
+    #[arg(
+        long,
+        env = "BONGHWA_ADDRESS",
+        default_value = "http://127.0.0.1:7800",
+        global = true
+    )]
     address: String,
     /// The tenant, if the server has several. `a|b` reads both tenants.
     #[arg(long, global = true)]
@@ -36,7 +41,11 @@ impl Address {
     }
 
     fn url(&self, path: &str) -> String {
-        let scheme = if self.address.contains("://") { "" } else { "http://" };
+        let scheme = if self.address.contains("://") {
+            ""
+        } else {
+            "http://"
+        };
         format!("{scheme}{}{path}", self.address.trim_end_matches('/'))
     }
 
@@ -55,7 +64,10 @@ impl Address {
     /// Sends a request. An unsuccessful response becomes an error with the server's message.
     pub async fn send(&self, request: RequestBuilder) -> Result<Response> {
         let request = self.identify(request);
-        let response = request.send().await.with_context(|| format!("no server answers at {}", self.address))?;
+        let response = request
+            .send()
+            .await
+            .with_context(|| format!("no server answers at {}", self.address))?;
         let status = response.status();
         if status.is_success() || status == reqwest::StatusCode::SWITCHING_PROTOCOLS {
             return Ok(response);

@@ -25,7 +25,8 @@ pub struct QueryArgs {
     /// For example: `{service_name="shop"} |= "timeout"`
     #[arg(allow_hyphen_values = true)]
     query: String,
-    /// Start of the range: Unix seconds, RFC 3339, `now`, or `now-6h` [default: an hour before the end].
+    /// Start of the range: Unix seconds, RFC 3339, `now`, or `now-6h` [default: an hour before the
+    /// end].
     #[arg(long)]
     start: Option<String>,
     /// End of the range [default: now].
@@ -40,7 +41,8 @@ pub struct QueryArgs {
     /// Print at most this many of the newest lines.
     #[arg(long, default_value_t = 100)]
     limit: usize,
-    /// Print this many lines before and after the newest match: from its trace, or else from its stream.
+    /// Print this many lines before and after the newest match: from its trace, or else from its
+    /// stream.
     #[arg(long, short = 'C', value_name = "LINES", conflicts_with = "limit")]
     context: Option<usize>,
     #[command(flatten)]
@@ -84,15 +86,46 @@ enum Output {
 
 /// Runs a query and prints the result.
 pub async fn query(args: QueryArgs) -> Result<()> {
-    let QueryArgs { query, start, end, step, time, limit, context, printer, address } = args;
-    let path = context.map_or(if time.is_some() { "query" } else { "query_range" }, |_| "context");
-    let mut form =
-        vec![("query", query), ("limit", context.unwrap_or(limit).to_string()), ("step", step.unwrap_or_default())];
+    let QueryArgs {
+        query,
+        start,
+        end,
+        step,
+        time,
+        limit,
+        context,
+        printer,
+        address,
+    } = args;
+    let path = context.map_or(
+        if time.is_some() {
+            "query"
+        } else {
+            "query_range"
+        },
+        |_| "context",
+    );
+    let mut form = vec![
+        ("query", query),
+        ("limit", context.unwrap_or(limit).to_string()),
+        ("step", step.unwrap_or_default()),
+    ];
     for (name, time) in [("start", start), ("end", end), ("time", time)] {
-        form.push((name, moment(&time.unwrap_or_default(), seam::unix_nanos() / 1_000_000)?));
+        form.push((
+            name,
+            moment(&time.unwrap_or_default(), seam::unix_nanos() / 1_000_000)?,
+        ));
     }
-    let request = address.post(&format!("/loki/api/v1/{path}")).header(CATEGORIZE.0, CATEGORIZE.1).form(&form);
-    let answer: Value = address.send(request).await?.json().await.context("the answer is no JSON")?;
+    let request = address
+        .post(&format!("/loki/api/v1/{path}"))
+        .header(CATEGORIZE.0, CATEGORIZE.1)
+        .form(&form);
+    let answer: Value = address
+        .send(request)
+        .await?
+        .json()
+        .await
+        .context("the answer is no JSON")?;
     print_warnings(&answer);
     if answer["cursor"].is_string() {
         eprintln!("showing the newest {limit} lines: raise --limit to see older ones");
@@ -101,17 +134,29 @@ pub async fn query(args: QueryArgs) -> Result<()> {
         eprintln!("nothing matches in this time range: widen it, for example with --start now-1d");
     }
     match printer.output {
-        _ if answer["data"]["resultType"] == "streams" => printer.print(&answer["data"]["result"], context.is_none()),
+        _ if answer["data"]["resultType"] == "streams" => {
+            printer.print(&answer["data"]["result"], context.is_none())
+        }
         Output::Text => table::print(&rows(&answer["data"])?),
         Output::Json => Ok(writeln!(std::io::stdout(), "{answer}")?),
     }
 }
 
 /// Prints lines as they arrive, until the connection ends.
-pub async fn tail(TailArgs { query, limit, printer, address }: TailArgs) -> Result<()> {
+pub async fn tail(
+    TailArgs {
+        query,
+        limit,
+        printer,
+        address,
+    }: TailArgs,
+) -> Result<()> {
     let (key, since) = (generate_key(), if limit == 0 { "0" } else { "1h" });
-    let request =
-        address.get("/loki/api/v1/tail").query(&[("query", &*query), ("limit", &limit.to_string()), ("since", since)]);
+    let request = address.get("/loki/api/v1/tail").query(&[
+        ("query", &*query),
+        ("limit", &limit.to_string()),
+        ("since", since),
+    ]);
     let headers = [
         ("connection", "upgrade"),
         ("upgrade", "websocket"),
@@ -119,15 +164,24 @@ pub async fn tail(TailArgs { query, limit, printer, address }: TailArgs) -> Resu
         ("sec-websocket-key", &key),
         CATEGORIZE,
     ];
-    let request = headers.into_iter().fold(request, |request, (name, value)| request.header(name, value));
-    let connection = address.send(request).await?.upgrade().await.context("the server opened no WebSocket")?;
+    let request = headers.into_iter().fold(request, |request, (name, value)| {
+        request.header(name, value)
+    });
+    let connection = address
+        .send(request)
+        .await?
+        .upgrade()
+        .await
+        .context("the server opened no WebSocket")?;
     let mut socket = WebSocketStream::from_raw_socket(connection, Role::Client, None).await;
     loop {
         match socket.try_next().await.context("the connection was lost")? {
             Some(Message::Text(text)) => {
                 let message: Value = serde_json::from_str(&text).context("a message is no JSON")?;
                 if let Some(count) = message["dropped_count"].as_u64() {
-                    eprintln!("warning: lines came too fast, and at least {count} were left out: narrow the query");
+                    eprintln!(
+                        "warning: lines came too fast, and at least {count} were left out: narrow the query"
+                    );
                 }
                 printer.print(&message["streams"], false)?;
             }
@@ -143,9 +197,23 @@ impl Printer {
         let mut lines = Vec::new();
         for stream in streams.as_array().into_iter().flatten() {
             for entry in stream["values"].as_array().into_iter().flatten() {
-                let sets = [&stream["stream"], &entry[2]["structuredMetadata"], &entry[2]["parsed"]];
-                let labels = Value::from_iter(sets.into_iter().filter_map(Value::as_object).flat_map(Clone::clone));
-                lines.push((text(&entry[0]).parse::<i64>().context("a line has no time")?, labels, text(&entry[1])));
+                let sets = [
+                    &stream["stream"],
+                    &entry[2]["structuredMetadata"],
+                    &entry[2]["parsed"],
+                ];
+                let labels = Value::from_iter(
+                    sets.into_iter()
+                        .filter_map(Value::as_object)
+                        .flat_map(Clone::clone),
+                );
+                lines.push((
+                    text(&entry[0])
+                        .parse::<i64>()
+                        .context("a line has no time")?,
+                    labels,
+                    text(&entry[1]),
+                ));
             }
         }
         if newest_first {
@@ -164,9 +232,16 @@ impl Printer {
                 continue;
             }
             // Senders choose this text, so its control characters must not reach the terminal.
-            let line = Vec::from_iter(line.replace('\t', "    ").lines().map(printable)).join("\n    ");
-            let [level, service] = ["detected_level", "service_name"].map(|name| printable(text(&labels[name])));
-            writeln!(out, "{} {} {service}  {line}", time.format("%FT%T%.3fZ"), self.level(&level))?;
+            let line =
+                Vec::from_iter(line.replace('\t', "    ").lines().map(printable)).join("\n    ");
+            let [level, service] =
+                ["detected_level", "service_name"].map(|name| printable(text(&labels[name])));
+            writeln!(
+                out,
+                "{} {} {service}  {line}",
+                time.format("%FT%T%.3fZ"),
+                self.level(&level)
+            )?;
         }
         Ok(out.flush()?)
     }
@@ -180,8 +255,10 @@ impl Printer {
             "unknown" | "" => ("-", "2"),
             _ => (level, "2"),
         };
-        let is_auto_on =
-            || std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|v| v.is_empty());
+        let is_auto_on = || {
+            std::io::stdout().is_terminal()
+                && std::env::var_os("NO_COLOR").is_none_or(|v| v.is_empty())
+        };
         match self.color == ColorChoice::Always || self.color == ColorChoice::Auto && is_auto_on() {
             true => format!("\x1b[{colour}m{:5}\x1b[0m", shown.to_uppercase()),
             false => format!("{:5}", shown.to_uppercase()),

@@ -1,4 +1,5 @@
-//! `bonghwa query promql`: prints values as a table, with a sparkline for each series of a range query.
+//! `bonghwa query promql`: prints values as a table, with a sparkline for each series of a range
+//! query.
 
 use std::io::Write;
 
@@ -54,18 +55,39 @@ pub(super) enum Output {
 
 /// Runs a query and prints the result. The server's warnings go to standard error.
 pub async fn run(args: PromqlArgs) -> Result<()> {
-    let PromqlArgs { query, time, start, end, step, output, address } = args;
+    let PromqlArgs {
+        query,
+        time,
+        start,
+        end,
+        step,
+        output,
+        address,
+    } = args;
     let now = seam::unix_nanos() / 1_000_000;
     let (path, mut form) = match &start {
-        None => ("/api/v1/query", vec![("time", moment(time.as_deref().unwrap_or("now"), now)?)]),
+        None => (
+            "/api/v1/query",
+            vec![("time", moment(time.as_deref().unwrap_or("now"), now)?)],
+        ),
         Some(start) => {
-            let (start, end) = (moment(start, now)?, moment(end.as_deref().unwrap_or("now"), now)?);
+            let (start, end) = (
+                moment(start, now)?,
+                moment(end.as_deref().unwrap_or("now"), now)?,
+            );
             let step = step.map_or_else(|| usual_step(&start, &end), Ok)?;
-            ("/api/v1/query_range", vec![("start", start), ("end", end), ("step", step)])
+            (
+                "/api/v1/query_range",
+                vec![("start", start), ("end", end), ("step", step)],
+            )
         }
     };
     form.push(("query", query));
-    let text = address.send(address.post(path).form(&form)).await?.text().await?;
+    let text = address
+        .send(address.post(path).form(&form))
+        .await?
+        .text()
+        .await?;
     if let Output::Json = output {
         let mut out = std::io::stdout().lock();
         return Ok(writeln!(out, "{text}")?);
@@ -77,7 +99,12 @@ pub async fn run(args: PromqlArgs) -> Result<()> {
 
 pub(super) fn print_warnings(answer: &Value) {
     for (kind, key) in [("warning", "warnings"), ("info", "infos")] {
-        for sentence in answer[key].as_array().into_iter().flatten().filter_map(Value::as_str) {
+        for sentence in answer[key]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_str)
+        {
             eprintln!("{kind}: {}", printable(sentence));
         }
     }
@@ -85,23 +112,33 @@ pub(super) fn print_warnings(answer: &Value) {
 
 /// Formats text as one line without control characters.
 pub(super) fn printable(text: &str) -> String {
-    let of_char = |c: char| if c.is_control() { c.escape_debug().collect() } else { vec![c] };
+    let of_char = |c: char| {
+        if c.is_control() {
+            c.escape_debug().collect()
+        } else {
+            vec![c]
+        }
+    };
     text.chars().flat_map(of_char).collect()
 }
 
 /// Converts a time to a format that the server accepts.
 pub(super) fn moment(text: &str, now: i64) -> Result<String> {
-    let Some(rest) = text.strip_prefix("now") else { return Ok(text.to_owned()) };
+    let Some(rest) = text.strip_prefix("now") else {
+        return Ok(text.to_owned());
+    };
     let before = match rest.strip_prefix('-') {
-        Some(duration) => parse_duration(duration).map_err(|error| anyhow!("{text:?} is no time: {error}"))?,
+        Some(duration) => {
+            parse_duration(duration).map_err(|error| anyhow!("{text:?} is no time: {error}"))?
+        }
         None if rest.is_empty() => 0,
         None => bail!("{text:?} is no time: write now, or now-1h"),
     };
     Ok(((now - before) as f64 / 1e3).to_string())
 }
 
-/// Returns the default step: a sixtieth of the range, in whole seconds. Times that only the server can parse need an
-/// explicit step.
+/// Returns the default step: a sixtieth of the range, in whole seconds. Times that only the server
+/// can parse need an explicit step.
 fn usual_step(start: &str, end: &str) -> Result<String> {
     let (Ok(start), Ok(end)) = (start.parse::<f64>(), end.parse::<f64>()) else {
         bail!("--step is missing: it is only known of a range in Unix seconds or from `now`");
@@ -116,9 +153,14 @@ pub(super) fn rows(data: &Value) -> Result<Vec<Row>> {
         Some("scalar" | "string") => vec![Row(vec![("value".into(), result[1].clone())])],
         Some("vector") => series()
             .map(|one| {
-                let point = [&one["value"], &one["histogram"]].into_iter().find(|point| !point.is_null());
+                let point = [&one["value"], &one["histogram"]]
+                    .into_iter()
+                    .find(|point| !point.is_null());
                 let value = point.map_or(Value::Null, |point| shown(&point[1]));
-                Row(vec![("series".into(), json!(name(&one["metric"]))), ("value".into(), value)])
+                Row(vec![
+                    ("series".into(), json!(name(&one["metric"]))),
+                    ("value".into(), value),
+                ])
             })
             .collect(),
         Some("matrix") => {
@@ -135,7 +177,11 @@ fn shown(value: &Value) -> Value {
     match value {
         Value::Object(histogram) => {
             let text = |key: &str| histogram.get(key).and_then(Value::as_str).unwrap_or("?");
-            json!(format!("histogram: count {}, sum {}", text("count"), text("sum")))
+            json!(format!(
+                "histogram: count {}, sum {}",
+                text("count"),
+                text("sum")
+            ))
         }
         other => other.clone(),
     }
@@ -146,10 +192,17 @@ fn points(series: &Value) -> Vec<(f64, f64)> {
     let of = |key: &str| series[key].as_array().into_iter().flatten();
     let number = |value: &Value| value.as_str().and_then(|text| text.parse::<f64>().ok());
     let point = |point: &Value| {
-        let value = if point[1].is_object() { number(&point[1]["count"]) } else { number(&point[1]) };
+        let value = if point[1].is_object() {
+            number(&point[1]["count"])
+        } else {
+            number(&point[1])
+        };
         point[0].as_f64().zip(value)
     };
-    let mut points: Vec<(f64, f64)> = of("values").chain(of("histograms")).filter_map(point).collect();
+    let mut points: Vec<(f64, f64)> = of("values")
+        .chain(of("histograms"))
+        .filter_map(point)
+        .collect();
     points.sort_by(|a, b| a.0.total_cmp(&b.0));
     points
 }
@@ -157,7 +210,9 @@ fn points(series: &Value) -> Vec<(f64, f64)> {
 /// Returns the first and last time of all series.
 fn spread<'a>(series: impl Iterator<Item = &'a Value>) -> (f64, f64) {
     let times = series.flat_map(|one| points(one).into_iter().map(|point| point.0));
-    times.fold((f64::INFINITY, f64::NEG_INFINITY), |(first, last), time| (first.min(time), last.max(time)))
+    times.fold((f64::INFINITY, f64::NEG_INFINITY), |(first, last), time| {
+        (first.min(time), last.max(time))
+    })
 }
 
 fn over_time(series: &Value, range: (f64, f64)) -> Row {
@@ -176,18 +231,29 @@ fn over_time(series: &Value, range: (f64, f64)) -> Row {
 /// Formats a number with few digits.
 fn brief(value: f64) -> String {
     let whole = value.fract() == 0.0 && value.abs() < 1e15;
-    if whole || !value.is_finite() { value.to_string() } else { format!("{value:.4}") }
+    if whole || !value.is_finite() {
+        value.to_string()
+    } else {
+        format!("{value:.4}")
+    }
 }
 
 /// Draws a sparkline, with blanks for missing values.
 fn line(points: &[(f64, f64)], (first, last): (f64, f64)) -> String {
     let finite = || points.iter().filter(|point| point.1.is_finite());
     let least = finite().map(|point| point.1).fold(f64::INFINITY, f64::min);
-    let most = finite().map(|point| point.1).fold(f64::NEG_INFINITY, f64::max);
+    let most = finite()
+        .map(|point| point.1)
+        .fold(f64::NEG_INFINITY, f64::max);
     let mut line = vec![' '; WIDTH];
     for (time, value) in finite() {
-        let part =
-            |value: f64, least: f64, most: f64| if most > least { (value - least) / (most - least) } else { 0.0 };
+        let part = |value: f64, least: f64, most: f64| {
+            if most > least {
+                (value - least) / (most - least)
+            } else {
+                0.0
+            }
+        };
         let place = (part(*time, first, last) * (WIDTH - 1) as f64).round() as usize;
         let height = (part(*value, least, most) * (BLOCKS.len() - 1) as f64).round() as usize;
         if let (Some(place), Some(block)) = (line.get_mut(place), BLOCKS.get(height)) {
@@ -209,7 +275,11 @@ fn name(metric: &Value) -> String {
             rest.push(format!("{label}={value:?}"));
         }
     }
-    if rest.is_empty() && !name.is_empty() { name } else { format!("{name}{{{}}}", rest.join(", ")) }
+    if rest.is_empty() && !name.is_empty() {
+        name
+    } else {
+        format!("{name}{{{}}}", rest.join(", "))
+    }
 }
 
 #[cfg(test)]
@@ -218,9 +288,12 @@ mod tests {
 
     #[test]
     fn times_are_relative_where_they_say_so() -> Result<()> {
-        for (text, expected) in
-            [("now", "7200"), ("now-1h", "3600"), ("12.5", "12.5"), ("2024-01-01T00:00:00Z", "2024-01-01T00:00:00Z")]
-        {
+        for (text, expected) in [
+            ("now", "7200"),
+            ("now-1h", "3600"),
+            ("12.5", "12.5"),
+            ("2024-01-01T00:00:00Z", "2024-01-01T00:00:00Z"),
+        ] {
             assert_eq!(moment(text, 7_200_000)?, expected);
         }
         for wrong in ["now+1h", "now-", "now-x", "nowhere"] {
@@ -237,7 +310,13 @@ mod tests {
         let points = [(0.0, 1.0), (29.5, f64::NAN), (59.0, 8.0)];
         let line = line(&points, (0.0, 59.0));
         assert_eq!(line, format!("▁{}█", " ".repeat(WIDTH - 2)));
-        assert_eq!(name(&json!({ "__name__": "up", "job": "a" })), "up{job=\"a\"}");
-        assert_eq!((name(&json!({})), name(&json!({ "__name__": "up" }))), ("{}".to_owned(), "up".to_owned()));
+        assert_eq!(
+            name(&json!({ "__name__": "up", "job": "a" })),
+            "up{job=\"a\"}"
+        );
+        assert_eq!(
+            (name(&json!({})), name(&json!({ "__name__": "up" }))),
+            ("{}".to_owned(), "up".to_owned())
+        );
     }
 }

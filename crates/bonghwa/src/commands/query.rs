@@ -47,7 +47,11 @@ pub enum Output {
 /// Runs a query and prints its answer.
 pub async fn run(command: QueryCommand) -> Result<()> {
     let (query, output, address) = match command {
-        QueryCommand::Sql { query, output, address } => (query, output, address),
+        QueryCommand::Sql {
+            query,
+            output,
+            address,
+        } => (query, output, address),
         QueryCommand::Promql(args) => return promql::run(args).await,
         QueryCommand::Logql(args) => return logql::query(args).await,
         QueryCommand::Traceql(args) => return traceql::query(args).await,
@@ -57,7 +61,10 @@ pub async fn run(command: QueryCommand) -> Result<()> {
         Output::Json => "application/json",
         Output::Csv => "text/csv",
     };
-    let request = address.post("/api/v1/sql").header("accept", accept).json(&serde_json::json!({ "query": query }));
+    let request = address
+        .post("/api/v1/sql")
+        .header("accept", accept)
+        .json(&serde_json::json!({ "query": query }));
     let response = address.send(request).await?;
     if let Output::Table = output {
         let text = response.text().await?;

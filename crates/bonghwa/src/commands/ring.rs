@@ -1,4 +1,5 @@
-//! `bonghwa ring` shows the nodes and partitions. `drain` takes a node off the rings, and `undrain` puts it back.
+//! `bonghwa ring` shows the nodes and partitions. `drain` takes a node off the rings, and `undrain`
+//! puts it back.
 
 use std::time::Duration;
 
@@ -22,9 +23,10 @@ pub struct RingArgs {
 
 #[derive(Subcommand)]
 enum RingCommand {
-    /// Take a node off the rings. Its partitions are replaced by new ones on other nodes, then sealed and flushed. The
-    /// command waits until the node holds no data and can be stopped. The node stays drained, even after a restart,
-    /// until `undrain` or until it has been down for `cluster.lost_after`.
+    /// Take a node off the rings. Its partitions are replaced by new ones on other nodes, then
+    /// sealed and flushed. The command waits until the node holds no data and can be stopped. The
+    /// node stays drained, even after a restart, until `undrain` or until it has been down for
+    /// `cluster.lost_after`.
     Drain {
         /// The node's name.
         node: String,
@@ -46,8 +48,18 @@ enum RingCommand {
 pub async fn run(args: RingArgs) -> Result<()> {
     match args.command {
         None => show(&args.address).await,
-        Some(RingCommand::Drain { node, wait, until_restart }) => {
-            drain(&args.address, &node, Duration::from_secs(wait), until_restart).await
+        Some(RingCommand::Drain {
+            node,
+            wait,
+            until_restart,
+        }) => {
+            drain(
+                &args.address,
+                &node,
+                Duration::from_secs(wait),
+                until_restart,
+            )
+            .await
         }
         Some(RingCommand::Undrain { node }) => undrain(&args.address, &node).await,
     }
@@ -55,11 +67,29 @@ pub async fn run(args: RingArgs) -> Result<()> {
 
 async fn show(address: &Address) -> Result<()> {
     let ring = ring(address).await?;
-    println!("catalog version {}, {} blocks", ring["version"], ring["blocks"]);
-    for (section, columns) in [("nodes", pages::NODE_COLUMNS), ("partitions", pages::PARTITION_COLUMNS)] {
+    println!(
+        "catalog version {}, {} blocks",
+        ring["version"], ring["blocks"]
+    );
+    for (section, columns) in [
+        ("nodes", pages::NODE_COLUMNS),
+        ("partitions", pages::PARTITION_COLUMNS),
+    ] {
         println!("\n{section}");
-        let row = |item: &Value| Row(columns.iter().map(|name| ((*name).to_owned(), item[*name].clone())).collect());
-        table::print(&ring[section].as_array().into_iter().flatten().map(row).collect::<Vec<_>>())?;
+        let row = |item: &Value| {
+            Row(columns
+                .iter()
+                .map(|name| ((*name).to_owned(), item[*name].clone()))
+                .collect())
+        };
+        table::print(
+            &ring[section]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .map(row)
+                .collect::<Vec<_>>(),
+        )?;
     }
     Ok(())
 }
@@ -69,21 +99,44 @@ async fn ring(address: &Address) -> Result<Value> {
 }
 
 async fn undrain(address: &Address, node: &str) -> Result<()> {
-    let answer: Value = address.send(address.delete(&format!("/admin/nodes/{node}/drain"))).await?.json().await?;
-    println!("{node} is {}", answer["state"].as_str().unwrap_or("taken back"));
+    let answer: Value = address
+        .send(address.delete(&format!("/admin/nodes/{node}/drain")))
+        .await?
+        .json()
+        .await?;
+    println!(
+        "{node} is {}",
+        answer["state"].as_str().unwrap_or("taken back")
+    );
     Ok(())
 }
 
-async fn drain(address: &Address, node: &str, patience: Duration, until_restart: bool) -> Result<()> {
-    address.send(address.post(&format!("/admin/nodes/{node}/drain?until_restart={until_restart}"))).await?;
+async fn drain(
+    address: &Address,
+    node: &str,
+    patience: Duration,
+    until_restart: bool,
+) -> Result<()> {
+    address
+        .send(address.post(&format!(
+            "/admin/nodes/{node}/drain?until_restart={until_restart}"
+        )))
+        .await?;
     let deadline = seam::now() + patience;
     let mut shown = usize::MAX;
     loop {
         let ring = ring(address).await?;
         let keeps = |partition: &&Value| {
-            partition["replicas"].as_array().is_some_and(|replicas| replicas.iter().any(|name| name == node))
+            partition["replicas"]
+                .as_array()
+                .is_some_and(|replicas| replicas.iter().any(|name| name == node))
         };
-        let left = ring["partitions"].as_array().into_iter().flatten().filter(keeps).count();
+        let left = ring["partitions"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter(keeps)
+            .count();
         if left == 0 {
             println!("{node} keeps no partition: it can be stopped");
             return Ok(());
@@ -93,7 +146,9 @@ async fn drain(address: &Address, node: &str, patience: Duration, until_restart:
             shown = left;
         }
         if seam::now() >= deadline {
-            bail!("{node} still keeps {left} partitions after {patience:?}; it goes on draining: see `bonghwa ring`");
+            bail!(
+                "{node} still keeps {left} partitions after {patience:?}; it goes on draining: see `bonghwa ring`"
+            );
         }
         seam::sleep(Duration::from_millis(500)).await;
     }

@@ -37,8 +37,13 @@ pub fn print(rows: &[Row]) -> Result<()> {
     let Some(Row(first)) = rows.first() else {
         return Ok(writeln!(out, "(0 rows)")?);
     };
-    let header = first.iter().map(|(name, _)| cell(&Value::from(name.as_str()))).collect();
-    let body = rows.iter().map(|Row(row)| row.iter().map(|(_, value)| cell(value)).collect());
+    let header = first
+        .iter()
+        .map(|(name, _)| cell(&Value::from(name.as_str())))
+        .collect();
+    let body = rows
+        .iter()
+        .map(|Row(row)| row.iter().map(|(_, value)| cell(value)).collect());
     let table: Vec<Vec<Vec<String>>> = std::iter::once(header).chain(body).collect();
     let width = |column: usize| {
         let lines = table.iter().filter_map(|row| row.get(column)).flatten();
@@ -47,9 +52,13 @@ pub fn print(rows: &[Row]) -> Result<()> {
     let widths: Vec<usize> = (0..first.len()).map(width).collect();
     for (n, row) in table.iter().enumerate() {
         for line in 0..row.iter().map(Vec::len).max().unwrap_or(0) {
-            let cells = row.iter().map(|cell| cell.get(line).map_or("", String::as_str));
-            let padded: Vec<String> =
-                cells.zip(&widths).map(|(cell, width)| cell.to_owned() + &" ".repeat(width - cell.width())).collect();
+            let cells = row
+                .iter()
+                .map(|cell| cell.get(line).map_or("", String::as_str));
+            let padded: Vec<String> = cells
+                .zip(&widths)
+                .map(|(cell, width)| cell.to_owned() + &" ".repeat(width - cell.width()))
+                .collect();
             writeln!(out, "{}", padded.join("  ").trim_end())?;
         }
         if n == 0 {
@@ -66,11 +75,21 @@ fn cell(value: &Value) -> Vec<String> {
     let text = match value {
         Value::String(text) => text.clone(),
         Value::Null => String::new(),
-        Value::Array(items) if items.iter().all(Value::is_string) => {
-            items.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(", ")
-        }
+        Value::Array(items) if items.iter().all(Value::is_string) => items
+            .iter()
+            .filter_map(Value::as_str)
+            .collect::<Vec<_>>()
+            .join(", "),
         other => other.to_string(),
     };
-    let shown = |c: char| if c.is_control() { c.escape_default().collect() } else { String::from(c) };
-    text.lines().map(|line| line.chars().map(shown).collect()).collect()
+    let shown = |c: char| {
+        if c.is_control() {
+            c.escape_default().collect()
+        } else {
+            String::from(c)
+        }
+    };
+    text.lines()
+        .map(|line| line.chars().map(shown).collect())
+        .collect()
 }

@@ -15,16 +15,18 @@ use crate::units::{Size, Time};
 pub struct Compaction {
     /// Time between two compaction runs.
     pub interval: Time,
-    /// The time window of each compaction level, starting at level 1. A block never crosses a window boundary of its
-    /// level. Each window must be a multiple of the previous one.
+    /// The time window of each compaction level, starting at level 1. A block never crosses a
+    /// window boundary of its level. Each window must be a multiple of the previous one.
     pub windows: Vec<Time>,
-    /// How long the compactor waits for late records after a window ends, before it compacts the window.
+    /// How long the compactor waits for late records after a window ends, before it compacts the
+    /// window.
     pub settle: Time,
     /// Memory limit for one compaction job.
     pub memory_bytes: Size,
     /// Maximum number of compaction jobs that run at once on this node.
     pub concurrency: usize,
-    /// Objects that compaction replaced are deleted after this time. It must be longer than any query takes.
+    /// Objects that compaction replaced are deleted after this time. It must be longer than any
+    /// query takes.
     pub grace: Time,
     /// Objects that the catalog does not list are deleted when they are this old.
     pub orphan_age: Time,
@@ -40,7 +42,8 @@ pub struct Keep {
     pub default: KeepSignals,
     /// Retention by tenant name. An omitted signal uses `retention.default`.
     pub tenants: BTreeMap<String, KeepTenant>,
-    /// Rules that give matching log records their own retention. If several rules match, the longest retention applies.
+    /// Rules that give matching log records their own retention. If several rules match, the
+    /// longest retention applies.
     pub streams: Vec<KeepStream>,
 }
 
@@ -60,9 +63,11 @@ pub struct KeepSignals {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct KeepTenant {
-    /// How long the tenant's log records are kept. 0: forever. If omitted, `retention.default` applies.
+    /// How long the tenant's log records are kept. 0: forever. If omitted, `retention.default`
+    /// applies.
     pub logs: Option<Time>,
-    /// How long the tenant's metric samples are kept. 0: forever. If omitted, `retention.default` applies.
+    /// How long the tenant's metric samples are kept. 0: forever. If omitted, `retention.default`
+    /// applies.
     pub metrics: Option<Time>,
     /// How long the tenant's spans are kept. 0: forever. If omitted, `retention.default` applies.
     pub traces: Option<Time>,
@@ -84,7 +89,8 @@ pub struct KeepStream {
     /// The lowest severity number that matches the rule. 0: no lower bound.
     #[serde(default)]
     pub min_severity: u32,
-    /// The highest severity number that matches the rule, for example 8 for DEBUG and below. 0: no upper bound.
+    /// The highest severity number that matches the rule, for example 8 for DEBUG and below. 0: no
+    /// upper bound.
     #[serde(default)]
     pub max_severity: u32,
     /// How long matching log records are kept. 0: forever.
@@ -110,7 +116,11 @@ impl Default for Compaction {
 impl Default for KeepSignals {
     fn default() -> Self {
         let forever = Time(Duration::ZERO);
-        KeepSignals { logs: forever, metrics: forever, traces: forever }
+        KeepSignals {
+            logs: forever,
+            metrics: forever,
+            traces: forever,
+        }
     }
 }
 
@@ -136,30 +146,53 @@ impl Keep {
     /// How long rows are kept.
     pub fn retention(&self) -> Retention {
         let some = |time: Time| (!time.0.is_zero()).then_some(time.0);
-        let KeepSignals { logs, metrics, traces } = self.default;
-        let default = SignalRetention { logs: some(logs), metrics: some(metrics), traces: some(traces) };
+        let KeepSignals {
+            logs,
+            metrics,
+            traces,
+        } = self.default;
+        let default = SignalRetention {
+            logs: some(logs),
+            metrics: some(metrics),
+            traces: some(traces),
+        };
         let tenant = |keep: &KeepTenant| SignalRetention {
             // A tenant's own retention of "forever" is longer than any default.
             logs: keep.logs.map(or_ever),
             metrics: keep.metrics.map(or_ever),
             traces: keep.traces.map(or_ever),
         };
-        let tenants = self.tenants.iter().map(|(name, keep)| (name.clone(), tenant(keep))).collect();
-        Retention { default, tenants, streams: self.streams.iter().map(KeepStream::rule).collect() }
+        let tenants = self
+            .tenants
+            .iter()
+            .map(|(name, keep)| (name.clone(), tenant(keep)))
+            .collect();
+        Retention {
+            default,
+            tenants,
+            streams: self.streams.iter().map(KeepStream::rule).collect(),
+        }
     }
 }
 
 fn or_ever(time: Time) -> Duration {
-    if time.0.is_zero() { Duration::MAX } else { time.0 }
+    if time.0.is_zero() {
+        Duration::MAX
+    } else {
+        time.0
+    }
 }
 
 impl KeepStream {
     fn rule(&self) -> StreamRetention {
-        let attributes = self.attributes.iter().map(|(key, value)| v1::AttributeMatch {
-            scope: v1::AttributeScope::Unspecified.into(),
-            key: key.clone(),
-            value: value.clone(),
-        });
+        let attributes = self
+            .attributes
+            .iter()
+            .map(|(key, value)| v1::AttributeMatch {
+                scope: v1::AttributeScope::Unspecified.into(),
+                key: key.clone(),
+                value: value.clone(),
+            });
         let selector = v1::Selector {
             service: self.service.clone(),
             attributes: attributes.collect(),
@@ -167,6 +200,10 @@ impl KeepStream {
             max_severity: self.max_severity,
             ..Default::default()
         };
-        StreamRetention { tenant: self.tenant.clone(), selector, keep: or_ever(self.keep) }
+        StreamRetention {
+            tenant: self.tenant.clone(),
+            selector,
+            keep: or_ever(self.keep),
+        }
     }
 }

@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Limits {
-    /// Limits for requests without `X-Scope-OrgID`. There are none by default, because backpressure protects the node.
+    /// Limits for requests without `X-Scope-OrgID`. There are none by default, because backpressure
+    /// protects the node.
     pub unnamed: TenantRates,
     /// Limits for named tenants that have no entry in `limits.overrides`.
     pub named: TenantRates,
@@ -21,7 +22,11 @@ pub struct Limits {
 
 impl Default for Limits {
     fn default() -> Self {
-        Limits { unnamed: TenantRates::default(), named: NAMED_TENANT, overrides: BTreeMap::new() }
+        Limits {
+            unnamed: TenantRates::default(),
+            named: NAMED_TENANT,
+            overrides: BTreeMap::new(),
+        }
     }
 }
 
@@ -31,7 +36,11 @@ impl Limits {
         TenantLimits {
             unnamed: self.unnamed,
             named: self.named,
-            overrides: self.overrides.iter().map(|(name, rates)| (name.clone(), *rates)).collect(),
+            overrides: self
+                .overrides
+                .iter()
+                .map(|(name, rates)| (name.clone(), *rates))
+                .collect(),
         }
     }
 

@@ -56,18 +56,28 @@ pub fn load(
     environment: impl Iterator<Item = (String, String)>,
     flags: &[(&str, String)],
 ) -> Result<Config, ConfigError> {
-    let defaults = serde_json::to_value(Config::default())
-        .map_err(|e| ConfigError::Value { key: "defaults".into(), message: e.to_string() })?;
+    let defaults = serde_json::to_value(Config::default()).map_err(|e| ConfigError::Value {
+        key: "defaults".into(),
+        message: e.to_string(),
+    })?;
     let mut config = defaults.clone();
     if let Some(path) = file {
         let name = path.display().to_string();
-        let bytes = std::fs::read(path).map_err(|source| ConfigError::Read { path: name.clone(), source })?;
-        let given = read_yaml(&bytes).map_err(|message| ConfigError::Syntax { path: name.clone(), message })?;
+        let bytes = std::fs::read(path).map_err(|source| ConfigError::Read {
+            path: name.clone(),
+            source,
+        })?;
+        let given = read_yaml(&bytes).map_err(|message| ConfigError::Syntax {
+            path: name.clone(),
+            message,
+        })?;
         merge(&mut config, given, &name, "")?;
     }
     for (name, text) in environment {
         // BONGHWA_CONFIG names the file; BONGHWA_ADDRESS and BONGHWA_TOKEN are the client's.
-        let Some(key) = name.strip_prefix(PREFIX).filter(|k| !matches!(*k, "CONFIG" | "ADDRESS" | "TOKEN" | "CACHE"))
+        let Some(key) = name
+            .strip_prefix(PREFIX)
+            .filter(|k| !matches!(*k, "CONFIG" | "ADDRESS" | "TOKEN" | "CACHE"))
         else {
             continue;
         };
@@ -78,7 +88,10 @@ pub fn load(
     }
     let config: Config = serde_path_to_error::deserialize(config).map_err(|e| {
         let key = e.path().to_string();
-        ConfigError::Value { key, message: e.into_inner().to_string() }
+        ConfigError::Value {
+            key,
+            message: e.into_inner().to_string(),
+        }
     })?;
     check(&config)?;
     Ok(config)
@@ -93,20 +106,37 @@ fn read_yaml(bytes: &[u8]) -> Result<Value, String> {
     serde_yaml_ng::from_str(&text).map_err(|error| error.to_string())
 }
 
-/// Sets the key of an environment variable. Kubernetes and compose files set variables with our prefix for their own
-/// purposes, so an unknown one is refused only if it looks like a typing mistake.
+/// Sets the key of an environment variable. Kubernetes and compose files set variables with our
+/// prefix for their own purposes, so an unknown one is refused only if it looks like a typing
+/// mistake.
 fn set_variable(config: &mut Value, name: &str, key: &str, text: &str) -> Result<(), ConfigError> {
-    let (key, origin) = (key.to_lowercase().replace("__", "."), format!("environment variable {name}"));
+    let (key, origin) = (
+        key.to_lowercase().replace("__", "."),
+        format!("environment variable {name}"),
+    );
     let result = set(config, &key, text, &origin);
     if !matches!(result, Err(ConfigError::UnknownKey { .. })) {
         return result;
     }
     // For each service, Kubernetes sets NAME_PORT=tcp://...
-    let distance = |known: &String| strsim::damerau_levenshtein(&known.replace('.', "_"), &key.replace('.', "_"));
+    let distance = |known: &String| {
+        strsim::damerau_levenshtein(&known.replace('.', "_"), &key.replace('.', "_"))
+    };
     let nearest = keys(config, "").into_iter().min_by_key(distance);
-    match nearest.filter(|known| distance(known) <= 1 + usize::from(known.len() > 8) && !text.starts_with("tcp://")) {
-        Some(nearest) => Err(ConfigError::UnknownKey { origin, key, nearest: Some(nearest) }),
-        None if key.split_once('.').is_some_and(|(section, _)| config.get(section).is_some()) => result,
+    match nearest.filter(|known| {
+        distance(known) <= 1 + usize::from(known.len() > 8) && !text.starts_with("tcp://")
+    }) {
+        Some(nearest) => Err(ConfigError::UnknownKey {
+            origin,
+            key,
+            nearest: Some(nearest),
+        }),
+        None if key
+            .split_once('.')
+            .is_some_and(|(section, _)| config.get(section).is_some()) =>
+        {
+            result
+        }
         None => {
             eprintln!("warning: the {origin} is no setting, and is ignored");
             Ok(())
@@ -117,13 +147,21 @@ fn set_variable(config: &mut Value, name: &str, key: &str, text: &str) -> Result
 /// Returns all keys that take a value.
 fn keys(value: &Value, section: &str) -> Vec<String> {
     match value {
-        Value::Object(known) => known.iter().flat_map(|(key, value)| keys(value, &join(section, key))).collect(),
+        Value::Object(known) => known
+            .iter()
+            .flat_map(|(key, value)| keys(value, &join(section, key)))
+            .collect(),
         _ => vec![section.to_owned()],
     }
 }
 
 fn check(config: &Config) -> Result<(), ConfigError> {
-    let error = |key: &str, message: String| Err(ConfigError::Value { key: key.into(), message });
+    let error = |key: &str, message: String| {
+        Err(ConfigError::Value {
+            key: key.into(),
+            message,
+        })
+    };
     check_cluster(config)?;
     for (key, text) in [
         ("http_listen", &config.http_listen),
@@ -134,7 +172,10 @@ fn check(config: &Config) -> Result<(), ConfigError> {
     ] {
         let is_off = key == "pages_listen" && text.is_empty();
         if !is_off && text.parse::<std::net::SocketAddr>().is_err() {
-            return error(key, format!("{text:?} is no address: write IP:PORT, for example 127.0.0.1:7800"));
+            return error(
+                key,
+                format!("{text:?} is no address: write IP:PORT, for example 127.0.0.1:7800"),
+            );
         }
     }
     let receiving = &config.distributor;
@@ -143,17 +184,29 @@ fn check(config: &Config) -> Result<(), ConfigError> {
         ("distributor.ha_replica_label", &receiving.ha_replica_label),
     ] {
         if label.is_empty() || label == "__name__" {
-            return error(key, format!("{label:?} cannot tell replicas apart: name a label that the servers add"));
+            return error(
+                key,
+                format!("{label:?} cannot tell replicas apart: name a label that the servers add"),
+            );
         }
     }
     if receiving.ha_cluster_label == receiving.ha_replica_label {
-        return error("distributor.ha_replica_label", "it is the label of the cluster too: use two".into());
+        return error(
+            "distributor.ha_replica_label",
+            "it is the label of the cluster too: use two".into(),
+        );
     }
     if receiving.ha_failover.0 < std::time::Duration::from_secs(1) {
-        return error("distributor.ha_failover", "it must be 1s or more: scrapes are seconds apart".into());
+        return error(
+            "distributor.ha_failover",
+            "it must be 1s or more: scrapes are seconds apart".into(),
+        );
     }
     if config.ingester.partitions_per_signal == 0 {
-        return error("ingester.partitions_per_signal", "0 partitions take no data: 1 is the least".into());
+        return error(
+            "ingester.partitions_per_signal",
+            "0 partitions take no data: 1 is the least".into(),
+        );
     }
     if config.ingester.head_bytes.0 < config.ingester.flush_bytes.0 {
         let message = format!(
@@ -176,20 +229,29 @@ fn check(config: &Config) -> Result<(), ConfigError> {
     }
     let token = &config.telemetry.otlp_token;
     if !token.bytes().all(|byte| byte.is_ascii_graphic()) {
-        let message = "it has a character that Authorization cannot carry: use letters, digits and signs";
+        let message =
+            "it has a character that Authorization cannot carry: use letters, digits and signs";
         return error("telemetry.otlp_token", message.into());
     }
     if let Err((key, message)) = config.metrics.check().and_then(|()| config.check_ruler()) {
         return error(key, message);
     }
-    for (key, limit) in [("query.max_series", config.query.max_series), ("query.max_samples", config.query.max_samples)]
-    {
+    for (key, limit) in [
+        ("query.max_series", config.query.max_series),
+        ("query.max_samples", config.query.max_samples),
+    ] {
         if limit == 0 {
-            return error(key, "0 would refuse every query of PromQL: give 1 or more".into());
+            return error(
+                key,
+                "0 would refuse every query of PromQL: give 1 or more".into(),
+            );
         }
     }
     if config.query.concurrent == 0 {
-        return error("query.concurrent", "0 would let no query run: give 1 or more".into());
+        return error(
+            "query.concurrent",
+            "0 would let no query run: give 1 or more".into(),
+        );
     }
     let disk = config.query.cache_disk_bytes;
     if (1..CacheOptions::MIN_DISK_BYTES).contains(&disk.0) {
@@ -202,54 +264,113 @@ fn check(config: &Config) -> Result<(), ConfigError> {
     if !matches!(config.telemetry.log_format.as_str(), "text" | "json") {
         return error(
             "telemetry.log_format",
-            format!("{:?} is neither `text` nor `json`", config.telemetry.log_format),
+            format!(
+                "{:?} is neither `text` nor `json`",
+                config.telemetry.log_format
+            ),
         );
     }
     let endpoint = &config.s3.endpoint;
-    if !endpoint.is_empty() && !["http://", "https://"].iter().any(|scheme| endpoint.starts_with(scheme)) {
-        return error("s3.endpoint", format!("{endpoint:?} is no URL: write http://{endpoint} or https://{endpoint}"));
+    if !endpoint.is_empty()
+        && !["http://", "https://"]
+            .iter()
+            .any(|scheme| endpoint.starts_with(scheme))
+    {
+        return error(
+            "s3.endpoint",
+            format!("{endpoint:?} is no URL: write http://{endpoint} or https://{endpoint}"),
+        );
     }
-    crate::storage::check_url(&config.object_store_url())
-        .map_err(|message| ConfigError::Value { key: "object_store".into(), message })
+    crate::storage::check_url(&config.object_store_url()).map_err(|message| ConfigError::Value {
+        key: "object_store".into(),
+        message,
+    })
 }
 
 /// Validates the cluster settings.
 fn check_cluster(config: &Config) -> Result<(), ConfigError> {
-    let error = |key: &str, message: String| Err(ConfigError::Value { key: key.into(), message });
+    let error = |key: &str, message: String| {
+        Err(ConfigError::Value {
+            key: key.into(),
+            message,
+        })
+    };
     let roles = match Roles::parse(&config.target) {
         Ok(roles) => roles,
         Err(message) => return error("target", message),
     };
-    for (key, addresses) in [("join", config.join_addresses()), ("meta_peers", config.meta_peer_addresses())] {
+    for (key, addresses) in [
+        ("join", config.join_addresses()),
+        ("meta_peers", config.meta_peer_addresses()),
+    ] {
         for address in addresses {
-            if !address.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok()) {
-                return error(key, format!("{address:?} is no HOST:PORT, for example meta-0:7801"));
+            if !address
+                .rsplit_once(':')
+                .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
+            {
+                return error(
+                    key,
+                    format!("{address:?} is no HOST:PORT, for example meta-0:7801"),
+                );
             }
         }
     }
-    let asked = config.target.split(',').any(|role| role.trim() == "scraper");
+    let asked = config
+        .target
+        .split(',')
+        .any(|role| role.trim() == "scraper");
     if asked && !config.scrape.is_on() {
-        return error("scrape.config", "it is empty, and the target names scraper: name a file with jobs".into());
+        return error(
+            "scrape.config",
+            "it is empty, and the target names scraper: name a file with jobs".into(),
+        );
     }
     if !roles.has("meta") && config.join_addresses().is_empty() {
-        return error("join", format!("it is empty, and the target {:?} runs no meta: name its nodes", config.target));
+        return error(
+            "join",
+            format!(
+                "it is empty, and the target {:?} runs no meta: name its nodes",
+                config.target
+            ),
+        );
     }
     if !roles.has("meta") && !config.meta_peers.is_empty() {
-        return error("meta_peers", format!("they are for meta nodes, and the target is {:?}", config.target));
+        return error(
+            "meta_peers",
+            format!(
+                "they are for meta nodes, and the target is {:?}",
+                config.target
+            ),
+        );
     }
     let tls = &config.tls;
-    for (key, value) in [("tls.cert", &tls.cert), ("tls.key", &tls.key), ("tls.ca", &tls.ca)] {
-        let any = [&tls.cert, &tls.key, &tls.ca].iter().any(|file| !file.is_empty());
+    for (key, value) in [
+        ("tls.cert", &tls.cert),
+        ("tls.key", &tls.key),
+        ("tls.ca", &tls.ca),
+    ] {
+        let any = [&tls.cert, &tls.key, &tls.ca]
+            .iter()
+            .any(|file| !file.is_empty());
         if any && value.is_empty() {
-            return error(key, "it is missing: TLS between roles needs tls.cert, tls.key and tls.ca".into());
+            return error(
+                key,
+                "it is missing: TLS between roles needs tls.cert, tls.key and tls.ca".into(),
+            );
         }
     }
     let cluster = &config.cluster;
     if cluster.unreachable_after.0 < cluster.heartbeat.0 * 2 {
-        return error("cluster.unreachable_after", "it must be two of cluster.heartbeat or more".into());
+        return error(
+            "cluster.unreachable_after",
+            "it must be two of cluster.heartbeat or more".into(),
+        );
     }
     if cluster.lost_after.0 <= cluster.unreachable_after.0 {
-        return error("cluster.lost_after", "it must be longer than cluster.unreachable_after".into());
+        return error(
+            "cluster.lost_after",
+            "it must be longer than cluster.unreachable_after".into(),
+        );
     }
     if cluster.log_heartbeat.0 < std::time::Duration::from_millis(10) {
         return error("cluster.log_heartbeat", "it must be 10 ms or more".into());
@@ -259,11 +380,18 @@ fn check_cluster(config: &Config) -> Result<(), ConfigError> {
 
 /// Returns whether the user chooses the key names under this path.
 fn is_open(path: &str) -> bool {
-    matches!(path, "limits.overrides" | "retention.tenants" | "ruler.external_labels")
+    matches!(
+        path,
+        "limits.overrides" | "retention.tenants" | "ruler.external_labels"
+    )
 }
 
 fn join(section: &str, key: &str) -> String {
-    if section.is_empty() { key.to_owned() } else { format!("{section}.{key}") }
+    if section.is_empty() {
+        key.to_owned()
+    } else {
+        format!("{section}.{key}")
+    }
 }
 
 fn unknown(origin: &str, section: &str, key: &str, known: &Map<String, Value>) -> ConfigError {
@@ -273,7 +401,11 @@ fn unknown(origin: &str, section: &str, key: &str, known: &Map<String, Value>) -
         .min()
         .filter(|(distance, k)| *distance <= 1 + k.len() / 3)
         .map(|(_, k)| join(section, k));
-    ConfigError::UnknownKey { origin: origin.to_owned(), key: join(section, key), nearest }
+    ConfigError::UnknownKey {
+        origin: origin.to_owned(),
+        key: join(section, key),
+        nearest,
+    }
 }
 
 fn merge(into: &mut Value, given: Value, origin: &str, section: &str) -> Result<(), ConfigError> {
@@ -296,7 +428,11 @@ fn merge(into: &mut Value, given: Value, origin: &str, section: &str) -> Result<
             Ok(())
         }
         (Value::Object(_), other) => Err(ConfigError::Value {
-            key: if section.is_empty() { origin.to_owned() } else { section.to_owned() },
+            key: if section.is_empty() {
+                origin.to_owned()
+            } else {
+                section.to_owned()
+            },
             message: format!("{other} stands where a section with keys belongs"),
         }),
         // Templates often put numbers and booleans in quotes.
@@ -331,14 +467,20 @@ fn set(config: &mut Value, key: &str, text: &str, origin: &str) -> Result<(), Co
         section = join(&section, part);
     }
     *at = match at {
-        Value::Number(_) | Value::Bool(_) => serde_json::from_str(text).unwrap_or_else(|_| Value::String(text.into())),
+        Value::Number(_) | Value::Bool(_) => {
+            serde_json::from_str(text).unwrap_or_else(|_| Value::String(text.into()))
+        }
         Value::Object(_) => {
             return Err(ConfigError::Value {
                 key: key.into(),
                 message: format!("{origin} gives a value to a section: name a key in it"),
             });
         }
-        Value::Array(_) => text.split(',').map(str::trim).filter(|item| !item.is_empty()).collect(),
+        Value::Array(_) => text
+            .split(',')
+            .map(str::trim)
+            .filter(|item| !item.is_empty())
+            .collect(),
         _ => Value::String(text.to_owned()),
     };
     Ok(())
@@ -352,74 +494,154 @@ mod tests {
     fn from_yaml(text: &str) -> Result<Config, String> {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), text).unwrap();
-        load(Some(file.path()), std::iter::empty(), &[])
-            .map_err(|e| e.to_string().replace(&file.path().display().to_string(), "FILE"))
+        load(Some(file.path()), std::iter::empty(), &[]).map_err(|e| {
+            e.to_string()
+                .replace(&file.path().display().to_string(), "FILE")
+        })
     }
 
     #[test]
     fn flags_win_over_environment_over_file() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(file.path(), "node_name: file\nhttp_listen: 127.0.0.1:1\ningester: { flush_age: 1s }\n")
-            .unwrap();
+        std::fs::write(
+            file.path(),
+            "node_name: file\nhttp_listen: 127.0.0.1:1\ningester: { flush_age: 1s }\n",
+        )
+        .unwrap();
         let environment = [
             ("BONGHWA_INGESTER__FLUSH_AGE".to_owned(), "2s".to_owned()),
             ("BONGHWA_NODE_NAME".to_owned(), "environment".to_owned()),
-            ("BONGHWA_METRICS__PROMOTE_RESOURCE_ATTRIBUTES".to_owned(), "k8s.pod.name, zone".to_owned()),
+            (
+                "BONGHWA_METRICS__PROMOTE_RESOURCE_ATTRIBUTES".to_owned(),
+                "k8s.pod.name, zone".to_owned(),
+            ),
             ("BONGHWA_TOKEN".to_owned(), "of the client".to_owned()),
             ("PATH".to_owned(), "/".to_owned()),
         ];
         let flags = [("node_name", "flag".to_owned())];
         let config = load(Some(file.path()), environment.into_iter(), &flags).unwrap();
-        assert_eq!((config.node_name.as_str(), config.http_listen.as_str()), ("flag", "127.0.0.1:1"));
-        assert_eq!(config.metrics.promote_resource_attributes, ["k8s.pod.name", "zone"]);
+        assert_eq!(
+            (config.node_name.as_str(), config.http_listen.as_str()),
+            ("flag", "127.0.0.1:1")
+        );
+        assert_eq!(
+            config.metrics.promote_resource_attributes,
+            ["k8s.pod.name", "zone"]
+        );
         assert_eq!(config.ingester.flush_age.to_string(), "2s");
     }
 
     #[test]
     fn a_foreign_variable_is_ignored_and_a_misspelt_one_is_refused() {
-        let with = |name: &str, text: &str| load(None, [(format!("BONGHWA_{name}"), text.into())].into_iter(), &[]);
-        for (name, text) in [("VERSION", "1"), ("PORT", "tcp://10.0.0.1:1"), ("API_SERVICE_HOST", "x"), ("IMAGE", "")] {
-            assert_eq!(with(name, text).unwrap().to_yaml(), from_yaml("").unwrap().to_yaml(), "{name}");
+        let with = |name: &str, text: &str| {
+            load(
+                None,
+                [(format!("BONGHWA_{name}"), text.into())].into_iter(),
+                &[],
+            )
+        };
+        for (name, text) in [
+            ("VERSION", "1"),
+            ("PORT", "tcp://10.0.0.1:1"),
+            ("API_SERVICE_HOST", "x"),
+            ("IMAGE", ""),
+        ] {
+            assert_eq!(
+                with(name, text).unwrap().to_yaml(),
+                from_yaml("").unwrap().to_yaml(),
+                "{name}"
+            );
         }
-        for (name, meant) in [("DATADIR", "data_dir"), ("INGESTER_FLUSH_AGE", "ingester.flush_age")] {
-            assert!(with(name, "1s").err().unwrap().to_string().contains(meant), "{name}");
+        for (name, meant) in [
+            ("DATADIR", "data_dir"),
+            ("INGESTER_FLUSH_AGE", "ingester.flush_age"),
+        ] {
+            assert!(
+                with(name, "1s").err().unwrap().to_string().contains(meant),
+                "{name}"
+            );
         }
     }
 
     #[test]
     fn mistakes_name_the_key_and_the_remedy() {
         for (text, expected) in [
-            ("htp_listen: x", "FILE: unknown key `htp_listen`: did you mean `http_listen`?"),
+            (
+                "htp_listen: x",
+                "FILE: unknown key `htp_listen`: did you mean `http_listen`?",
+            ),
             (
                 "ingester: {flush_sise: 1}",
                 "FILE: unknown key `ingester.flush_sise`: did you mean `ingester.flush_age`?",
             ),
-            ("ingester: {flush_bytes: 3 apples}", "`ingester.flush_bytes`: \"3 apples\" is no size"),
-            ("http_listen: localhost", "`http_listen`: \"localhost\" is no address"),
+            (
+                "ingester: {flush_bytes: 3 apples}",
+                "`ingester.flush_bytes`: \"3 apples\" is no size",
+            ),
+            (
+                "http_listen: localhost",
+                "`http_listen`: \"localhost\" is no address",
+            ),
             ("target: moon", "`target`: \"moon\" is no role"),
             ("target: 'all,scraper'", "`scrape.config`: it is empty"),
             ("scrape: {tenant: 'a b'}", "`scrape.tenant`: "),
             ("object_store: ftp://x", "`object_store`: \"ftp://x\""),
-            ("s3: {endpoint: 'minio:9000'}", "`s3.endpoint`: \"minio:9000\" is no URL: write http://minio:9000"),
+            (
+                "s3: {endpoint: 'minio:9000'}",
+                "`s3.endpoint`: \"minio:9000\" is no URL: write http://minio:9000",
+            ),
             ("query: 5", "`query`: 5 stands where a section"),
             ("a: [", "FILE: "),
             ("auth: {enabled: true}", "`auth.file`: it is empty"),
             ("auth: {callers: []}", "FILE: unknown key `auth.callers`"),
-            ("telemetry: {otlp_token: 'a b'}", "`telemetry.otlp_token`: it has a character"),
-            ("limits: {overrides: {shop: {log_rate: 5}}}", "limits.overrides.shop"),
-            ("query: {concurrent: 0}", "`query.concurrent`: 0 would let no query run"),
-            ("metrics: {ignore_resource_attributes: [a]}", "`metrics.ignore_resource_attributes`: nothing is ignored"),
+            (
+                "telemetry: {otlp_token: 'a b'}",
+                "`telemetry.otlp_token`: it has a character",
+            ),
+            (
+                "limits: {overrides: {shop: {log_rate: 5}}}",
+                "limits.overrides.shop",
+            ),
+            (
+                "query: {concurrent: 0}",
+                "`query.concurrent`: 0 would let no query run",
+            ),
+            (
+                "metrics: {ignore_resource_attributes: [a]}",
+                "`metrics.ignore_resource_attributes`: nothing is ignored",
+            ),
             (
                 "metrics: {promote_all_resource_attributes: true, promote_resource_attributes: [a]}",
                 "`metrics.promote_resource_attributes`: metrics.promote_all_resource_attributes promotes all",
             ),
-            ("metrics: {push_up: {min_silence: 10ms}}", "`metrics.push_up.min_silence`: 10ms is not from"),
-            ("metrics: {push_up: {forget_after: 1m}}", "`metrics.push_up.forget_after`: it must be longer"),
-            ("metrics: {span_metrics: {interval: 10ms}}", "`metrics.span_metrics.interval`: 10ms is too short"),
-            ("metrics: {span_metrics: {forget_after: 15s}}", "`metrics.span_metrics.forget_after`: it must be longer"),
-            ("metrics: {span_metrics: {max_series: 10}}", "`metrics.span_metrics.max_series`: 10 is not enough"),
-            ("metrics: {service_graph: {wait: 10ms}}", "`metrics.service_graph.wait`: 10ms is too short"),
-            ("metrics: {service_graph: {max_items: 0}}", "`metrics.service_graph.max_items`: 0 lets no span wait"),
+            (
+                "metrics: {push_up: {min_silence: 10ms}}",
+                "`metrics.push_up.min_silence`: 10ms is not from",
+            ),
+            (
+                "metrics: {push_up: {forget_after: 1m}}",
+                "`metrics.push_up.forget_after`: it must be longer",
+            ),
+            (
+                "metrics: {span_metrics: {interval: 10ms}}",
+                "`metrics.span_metrics.interval`: 10ms is too short",
+            ),
+            (
+                "metrics: {span_metrics: {forget_after: 15s}}",
+                "`metrics.span_metrics.forget_after`: it must be longer",
+            ),
+            (
+                "metrics: {span_metrics: {max_series: 10}}",
+                "`metrics.span_metrics.max_series`: 10 is not enough",
+            ),
+            (
+                "metrics: {service_graph: {wait: 10ms}}",
+                "`metrics.service_graph.wait`: 10ms is too short",
+            ),
+            (
+                "metrics: {service_graph: {max_items: 0}}",
+                "`metrics.service_graph.max_items`: 0 lets no span wait",
+            ),
             (
                 "metrics: {service_graph: {peer_attributes: ['']}}",
                 "`metrics.service_graph.peer_attributes`: one of them",
@@ -428,18 +650,29 @@ mod tests {
                 "metrics: {service_graph: {forget_after: 15s}}",
                 "`metrics.service_graph.forget_after`: it must be longer",
             ),
-            ("metrics: {service_graph: {max_series: 20}}", "`metrics.service_graph.max_series`: 20 is not enough"),
+            (
+                "metrics: {service_graph: {max_series: 20}}",
+                "`metrics.service_graph.max_series`: 20 is not enough",
+            ),
         ] {
             let error = from_yaml(text).unwrap_err();
-            assert!(error.starts_with(expected) || error.contains(expected), "{text}: {error}");
+            assert!(
+                error.starts_with(expected) || error.contains(expected),
+                "{text}: {error}"
+            );
         }
     }
 
     #[test]
     fn secrets_are_not_shown() {
-        let config = from_yaml("s3: {secret_access_key: hush}\ntelemetry: {otlp_token: hush}").unwrap();
+        let config =
+            from_yaml("s3: {secret_access_key: hush}\ntelemetry: {otlp_token: hush}").unwrap();
         let shown = config.to_yaml();
-        assert_eq!((shown.contains("hush"), shown.matches("<hidden>").count()), (false, 2), "{shown}");
+        assert_eq!(
+            (shown.contains("hush"), shown.matches("<hidden>").count()),
+            (false, 2),
+            "{shown}"
+        );
     }
 
     #[test]

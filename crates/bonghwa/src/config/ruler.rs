@@ -14,7 +14,8 @@ use url::{Host, Url};
 use super::Config;
 use crate::units::Time;
 
-/// The ruler. Give all nodes the same section: each serves the pages, and distributors count spans for the rule pack.
+/// The ruler. Give all nodes the same section: each serves the pages, and distributors count spans
+/// for the rule pack.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Ruler {
@@ -22,7 +23,8 @@ pub struct Ruler {
     pub rules: PathBuf,
     /// The evaluation interval of rule groups that do not set their own.
     pub interval: Time,
-    /// Whether the built-in rules run: `auto` (once a receiver is configured), `default` (always) or `none`.
+    /// Whether the built-in rules run: `auto` (once a receiver is configured), `default` (always)
+    /// or `none`.
     pub rule_pack: RulePack,
     /// The thresholds of the built-in rules.
     pub pack: Thresholds,
@@ -30,13 +32,16 @@ pub struct Ruler {
     pub alertmanager_config: PathBuf,
     /// A Telegram chat that receives all alerts. Use it instead of `alertmanager_config`.
     pub telegram: Telegram,
-    /// URLs of external Alertmanagers that receive all alerts. Hidden when the configuration is shown.
+    /// URLs of external Alertmanagers that receive all alerts. Hidden when the configuration is
+    /// shown.
     pub alertmanager_urls: Vec<String>,
-    /// Whether tenants may set their own receivers over HTTP. The ruler then calls any address that they name.
+    /// Whether tenants may set their own receivers over HTTP. The ruler then calls any address that
+    /// they name.
     pub tenant_receivers: bool,
     /// Labels that are added to every alert in a notification, unless the alert already has them.
     pub external_labels: BTreeMap<String, Text>,
-    /// A URL that the ruler calls twice a minute while alerting works. Hidden when the configuration is shown.
+    /// A URL that the ruler calls twice a minute while alerting works. Hidden when the
+    /// configuration is shown.
     pub heartbeat_url: String,
     /// The language of messages, pages and runbooks: `en` or `ko`.
     pub language: HumanLanguage,
@@ -67,8 +72,8 @@ pub struct Thresholds {
     pub cpu: f64,
     /// Alert threshold for memory use, from 0 to 1.
     pub memory: f64,
-    /// Prefix of the metric names in the built-in rules: the `namespace` of a Collector's `prometheus` exporter,
-    /// followed by an underscore.
+    /// Prefix of the metric names in the built-in rules: the `namespace` of a Collector's
+    /// `prometheus` exporter, followed by an underscore.
     pub metric_prefix: String,
 }
 
@@ -85,12 +90,19 @@ pub struct Telegram {
 
 impl Default for Ruler {
     fn default() -> Self {
-        let [interval, error_window, latency] = [60, 300, 1].map(|seconds| Time(Duration::from_secs(seconds)));
+        let [interval, error_window, latency] =
+            [60, 300, 1].map(|seconds| Time(Duration::from_secs(seconds)));
         Ruler {
             rules: PathBuf::new(),
             interval,
             rule_pack: RulePack::Auto,
-            pack: Thresholds { error_window, latency, cpu: 0.9, memory: 0.9, metric_prefix: "app_".into() },
+            pack: Thresholds {
+                error_window,
+                latency,
+                cpu: 0.9,
+                memory: 0.9,
+                metric_prefix: "app_".into(),
+            },
             alertmanager_config: PathBuf::new(),
             telegram: Telegram {
                 bot_token_file: PathBuf::new(),
@@ -111,27 +123,58 @@ impl Config {
     /// Returns the ruler's options.
     pub fn ruler_options(&self) -> RulerOptions {
         let ruler = self.ruler.clone();
-        let Telegram { bot_token_file, chat_id: Text(chat_id), api_url } = ruler.telegram;
-        let telegram = given(&bot_token_file).map(|token_file| Receivers::Telegram { token_file, chat_id, api_url });
-        let receivers = given(&ruler.alertmanager_config).map(Receivers::File).or(telegram);
+        let Telegram {
+            bot_token_file,
+            chat_id: Text(chat_id),
+            api_url,
+        } = ruler.telegram;
+        let telegram = given(&bot_token_file).map(|token_file| Receivers::Telegram {
+            token_file,
+            chat_id,
+            api_url,
+        });
+        let receivers = given(&ruler.alertmanager_config)
+            .map(Receivers::File)
+            .or(telegram);
         let notifies = receivers.is_some() || !ruler.alertmanager_urls.is_empty();
-        let runs_pack = ruler.rule_pack == RulePack::Default || ruler.rule_pack == RulePack::Auto && notifies;
-        let Thresholds { error_window: Time(error_window), latency: Time(latency), cpu, memory, metric_prefix } =
-            ruler.pack;
+        let runs_pack =
+            ruler.rule_pack == RulePack::Default || ruler.rule_pack == RulePack::Auto && notifies;
+        let Thresholds {
+            error_window: Time(error_window),
+            latency: Time(latency),
+            cpu,
+            memory,
+            metric_prefix,
+        } = ruler.pack;
         let [external_url, grafana_url] =
             [&self.external_url, &self.grafana_url].map(|url| url.trim_end_matches('/').into());
         let locale = Locale::new(ruler.language, &ruler.time_zone).unwrap_or_default();
-        let external_labels = ruler.external_labels.into_iter().map(|(name, value)| (name, value.0)).collect();
+        let external_labels = ruler
+            .external_labels
+            .into_iter()
+            .map(|(name, value)| (name, value.0))
+            .collect();
         RulerOptions {
             rules: given(&ruler.rules),
-            pack: runs_pack.then_some(Pack { error_window, latency, cpu, memory, metric_prefix }),
+            pack: runs_pack.then_some(Pack {
+                error_window,
+                latency,
+                cpu,
+                memory,
+                metric_prefix,
+            }),
             receivers,
             alertmanager_urls: ruler.alertmanager_urls,
             tenant_receivers: ruler.tenant_receivers,
             heartbeat_url: Some(ruler.heartbeat_url).filter(|url| !url.is_empty()),
             probes: self.probes.clone(),
             interval: ruler.interval.0,
-            site: Arc::new(Site { locale, external_url, grafana_url, external_labels }),
+            site: Arc::new(Site {
+                locale,
+                external_url,
+                grafana_url,
+                external_labels,
+            }),
             patience: self.cluster.unreachable_after.0,
         }
     }
@@ -139,16 +182,29 @@ impl Config {
     /// Validates the section. The error holds the invalid key and the reason.
     pub(super) fn check_ruler(&self) -> Result<(), (&'static str, String)> {
         let Ruler { pack, telegram, .. } = &self.ruler;
-        Locale::new(self.ruler.language, &self.ruler.time_zone).map_err(|error| ("ruler.time_zone", error))?;
-        let (has_token, has_chat) = (given(&telegram.bot_token_file).is_some(), !telegram.chat_id.0.is_empty());
+        Locale::new(self.ruler.language, &self.ruler.time_zone)
+            .map_err(|error| ("ruler.time_zone", error))?;
+        let (has_token, has_chat) = (
+            given(&telegram.bot_token_file).is_some(),
+            !telegram.chat_id.0.is_empty(),
+        );
         let no_url = |text: &String| {
-            !text.is_empty() && !Url::parse(text).is_ok_and(|url| matches!(url.scheme(), "http" | "https"))
+            !text.is_empty()
+                && !Url::parse(text).is_ok_and(|url| matches!(url.scheme(), "http" | "https"))
         };
-        let has_password = |text: &String| Url::parse(text).is_ok_and(|url| url.password().is_some());
-        let (url, share, short) =
-            ("write a URL that begins with http:// or https://", "give a share from 0 to 1", "give 1s or more");
+        let has_password =
+            |text: &String| Url::parse(text).is_ok_and(|url| url.password().is_some());
+        let (url, share, short) = (
+            "write a URL that begins with http:// or https://",
+            "give a share from 0 to 1",
+            "give 1s or more",
+        );
         let mistakes = [
-            (has_token && !has_chat, "ruler.telegram.chat_id", "it is missing: give --telegram-chat-id too"),
+            (
+                has_token && !has_chat,
+                "ruler.telegram.chat_id",
+                "it is missing: give --telegram-chat-id too",
+            ),
             (
                 has_chat && !has_token,
                 "ruler.telegram.bot_token_file",
@@ -166,21 +222,49 @@ impl Config {
                 "a phone cannot open localhost: give an address that others reach",
             ),
             (no_url(&self.grafana_url), "grafana_url", url),
-            (no_url(&self.ruler.heartbeat_url), "ruler.heartbeat_url", url),
-            (self.ruler.alertmanager_urls.iter().any(no_url), "ruler.alertmanager_urls", url),
-            (self.probes.iter().any(no_url), "probes", url),
-            (self.probes.iter().any(has_password), "probes", "each URL becomes a label: leave the password out"),
-            (self.ruler.interval.0.as_secs() == 0, "ruler.interval", short),
-            (pack.error_window.0.as_secs() == 0, "ruler.pack.error_window", short),
-            (!(0.0..=1.0).contains(&pack.cpu), "ruler.pack.cpu", share),
-            (!(0.0..=1.0).contains(&pack.memory), "ruler.pack.memory", share),
             (
-                pack.metric_prefix.contains(|c: char| !c.is_ascii_alphanumeric() && c != '_'),
+                no_url(&self.ruler.heartbeat_url),
+                "ruler.heartbeat_url",
+                url,
+            ),
+            (
+                self.ruler.alertmanager_urls.iter().any(no_url),
+                "ruler.alertmanager_urls",
+                url,
+            ),
+            (self.probes.iter().any(no_url), "probes", url),
+            (
+                self.probes.iter().any(has_password),
+                "probes",
+                "each URL becomes a label: leave the password out",
+            ),
+            (
+                self.ruler.interval.0.as_secs() == 0,
+                "ruler.interval",
+                short,
+            ),
+            (
+                pack.error_window.0.as_secs() == 0,
+                "ruler.pack.error_window",
+                short,
+            ),
+            (!(0.0..=1.0).contains(&pack.cpu), "ruler.pack.cpu", share),
+            (
+                !(0.0..=1.0).contains(&pack.memory),
+                "ruler.pack.memory",
+                share,
+            ),
+            (
+                pack.metric_prefix
+                    .contains(|c: char| !c.is_ascii_alphanumeric() && c != '_'),
                 "ruler.pack.metric_prefix",
                 "use letters, digits and _",
             ),
         ];
-        mistakes.into_iter().find(|(is_made, ..)| *is_made).map_or(Ok(()), |(_, key, remedy)| Err((key, remedy.into())))
+        mistakes
+            .into_iter()
+            .find(|(is_made, ..)| *is_made)
+            .map_or(Ok(()), |(_, key, remedy)| Err((key, remedy.into())))
     }
 }
 

@@ -13,17 +13,18 @@ use crate::units::Size;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Scrape {
-    /// Prometheus configuration file (YAML). Only `global`, `scrape_configs` and `scrape_config_files` are used. It is
-    /// reloaded when it changes. Nodes with the role `scraper` share the targets, so give them all the same jobs.
-    /// Empty: this node does not scrape.
+    /// Prometheus configuration file (YAML). Only `global`, `scrape_configs` and
+    /// `scrape_config_files` are used. It is reloaded when it changes. Nodes with the role
+    /// `scraper` share the targets, so give them all the same jobs. Empty: this node does not
+    /// scrape.
     pub config: PathBuf,
     /// The tenant that owns the scraped series.
     pub tenant: String,
-    /// Maximum uncompressed size of a scrape response, for jobs without `body_size_limit`. A target that sends more
-    /// counts as down.
+    /// Maximum uncompressed size of a scrape response, for jobs without `body_size_limit`. A target
+    /// that sends more counts as down.
     pub max_body_bytes: Size,
-    /// Memory limit for all scrape responses and the write requests built from them. A scrape waits for memory until
-    /// its timeout.
+    /// Memory limit for all scrape responses and the write requests built from them. A scrape waits
+    /// for memory until its timeout.
     pub max_inflight_bytes: Size,
 }
 

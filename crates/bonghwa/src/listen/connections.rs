@@ -40,13 +40,24 @@ struct Activity {
 pub(super) struct Busy(Arc<Connection>);
 
 impl Connections {
-    /// Raises the limit of open files to its maximum, and uses half of the spare files for connections.
+    /// Raises the limit of open files to its maximum, and uses half of the spare files for
+    /// connections.
     pub fn within_open_files() -> Self {
         let maximum = getrlimit(Resource::Nofile).maximum;
-        let _stays_otherwise = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+        let _stays_otherwise = setrlimit(
+            Resource::Nofile,
+            Rlimit {
+                current: maximum,
+                maximum,
+            },
+        );
         let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
         let most = (files.saturating_sub(OWN_FILES) / 2).clamp(8, MAX_CONNECTIONS) as u32;
-        Connections { most, places: Arc::new(Semaphore::new(most as usize)), open: Mutex::default() }
+        Connections {
+            most,
+            places: Arc::new(Semaphore::new(most as usize)),
+            open: Mutex::default(),
+        }
     }
 
     /// Waits for a free connection slot.
@@ -59,8 +70,17 @@ impl Connections {
                 break place.ok();
             }
         };
-        let activity = Mutex::new(Activity { requests: 0, used: false, stalled: false, last: seam::now() });
-        let connection = Arc::new(Connection { evicted: Notify::new(), activity, _place });
+        let activity = Mutex::new(Activity {
+            requests: 0,
+            used: false,
+            stalled: false,
+            last: seam::now(),
+        });
+        let connection = Arc::new(Connection {
+            evicted: Notify::new(),
+            activity,
+            _place,
+        });
         let mut open = self.open.lock();
         if open.len() > 2 * (self.most as usize - self.places.available_permits()) {
             open.retain(|connection| connection.strong_count() > 0);
@@ -72,10 +92,14 @@ impl Connections {
     /// Closes the half of the idle connections that has been idle for longest.
     fn evict(&self) {
         let open = Vec::from_iter(self.open.lock().iter().filter_map(Weak::upgrade));
-        let mut idle =
-            Vec::from_iter(open.iter().filter_map(|c| Some((c.idle_for().filter(|time| *time >= IDLE)?, c))));
+        let mut idle = Vec::from_iter(
+            open.iter()
+                .filter_map(|c| Some((c.idle_for().filter(|time| *time >= IDLE)?, c))),
+        );
         idle.sort_by_key(|(time, _)| *time);
-        idle[idle.len() / 2..].iter().for_each(|(_, connection)| connection.evicted.notify_one());
+        idle[idle.len() / 2..]
+            .iter()
+            .for_each(|(_, connection)| connection.evicted.notify_one());
     }
 
     pub async fn closed(&self) {

@@ -13,11 +13,17 @@ pub fn for_browsers(router: Router, origins: &[String]) -> Router {
     if origins.is_empty() {
         return router;
     }
-    let origins = Vec::from_iter(origins.iter().map(|origin| origin.trim_end_matches('/').to_lowercase()));
+    let origins = Vec::from_iter(
+        origins
+            .iter()
+            .map(|origin| origin.trim_end_matches('/').to_lowercase()),
+    );
     // `sendBeacon` always asks for credentials. Only origins that are named get them.
     let credentials = !origins.iter().any(|origin| origin == "*");
     let is_allowed = move |origin: &HeaderValue, _: &_| {
-        origin.to_str().is_ok_and(|origin| origins.iter().any(|allowed| matches(allowed, origin)))
+        origin
+            .to_str()
+            .is_ok_and(|origin| origins.iter().any(|allowed| matches(allowed, origin)))
     };
     let cors = CorsLayer::new()
         .allow_origin(AllowOrigin::predicate(is_allowed))
@@ -28,16 +34,24 @@ pub fn for_browsers(router: Router, origins: &[String]) -> Router {
         .max_age(Duration::from_secs(7200));
     let open = Router::new().fallback_service(router.clone()).layer(cors);
     Router::new().fallback(move |request: Request| {
-        let is_otlp =
-            matches!(request.uri().path().trim_start_matches("/otlp"), "/v1/logs" | "/v1/metrics" | "/v1/traces");
-        if is_otlp { open.oneshot(request) } else { router.oneshot(request) }
+        let is_otlp = matches!(
+            request.uri().path().trim_start_matches("/otlp"),
+            "/v1/logs" | "/v1/metrics" | "/v1/traces"
+        );
+        if is_otlp {
+            open.oneshot(request)
+        } else {
+            router.oneshot(request)
+        }
     })
 }
 
 /// One `*` stands for any text.
 fn matches(allowed: &str, origin: &str) -> bool {
     match allowed.split_once('*') {
-        Some((start, end)) => origin.strip_prefix(start).is_some_and(|rest| rest.ends_with(end)),
+        Some((start, end)) => origin
+            .strip_prefix(start)
+            .is_some_and(|rest| rest.ends_with(end)),
         None => allowed == origin,
     }
 }

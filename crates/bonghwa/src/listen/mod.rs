@@ -1,5 +1,6 @@
-//! The public listeners. They limit the number of connections and the time for sending request headers. They also make
-//! sure that a client receives a response that was sent before its request was fully read.
+//! The public listeners. They limit the number of connections and the time for sending request
+//! headers. They also make sure that a client receives a response that was sent before its request
+//! was fully read.
 
 mod connections;
 mod cors;
@@ -28,8 +29,8 @@ pub use silent::without_silent;
 
 /// How long a new connection may take to send the headers of its first request.
 const FIRST_HEAD: Duration = Duration::from_secs(10);
-/// The header timeout for later HTTP/1 requests, including the idle time before them. Clients and load balancers time
-/// out first.
+/// The header timeout for later HTTP/1 requests, including the idle time before them. Clients and
+/// load balancers time out first.
 const NEXT_HEAD: Duration = Duration::from_secs(620);
 /// How long a closing connection gets to send its last bytes.
 const CLOSING: Duration = Duration::from_secs(5);
@@ -44,7 +45,10 @@ pub struct Listeners {
 impl Listeners {
     /// Creates the shared state. The listeners close when `stopped` becomes true.
     pub fn new(stopped: watch::Receiver<bool>) -> Self {
-        Listeners { connections: Arc::new(Connections::within_open_files()), stopped }
+        Listeners {
+            connections: Arc::new(Connections::within_open_files()),
+            stopped,
+        }
     }
 
     /// Serves a router. A client whose connection reaches `max_age` is asked to open a new one.
@@ -62,8 +66,14 @@ impl Listeners {
                 match listener.accept().await {
                     Ok((stream, _)) => {
                         let connection = shared.connections.admit().await;
-                        seam::spawn(serve(stream, connection, router.clone(), max_age, shared.stopped.clone()))
-                            .detach();
+                        seam::spawn(serve(
+                            stream,
+                            connection,
+                            router.clone(),
+                            max_age,
+                            shared.stopped.clone(),
+                        ))
+                        .detach();
                     }
                     Err(error) => {
                         tracing::warn!(listener = name, %error, "a connection was not accepted");
@@ -99,21 +109,36 @@ async fn serve(
     let stopping = stopped.clone();
     let service = service_fn(|mut request: http::Request<_>| {
         if request.headers().contains_key(http::header::UPGRADE) {
-            request.extensions_mut().insert(closing(&connection, stopping.clone()));
+            request
+                .extensions_mut()
+                .insert(closing(&connection, stopping.clone()));
         }
-        let (busy, answer) = (connection.busy(), router.clone().oneshot(unread::read_to_the_end(request, &connection)));
+        let (busy, answer) = (
+            connection.busy(),
+            router
+                .clone()
+                .oneshot(unread::read_to_the_end(request, &connection)),
+        );
         // The connection is busy for as long as the answer's body exists.
         let hold = move |error| {
             let _ = &busy;
             error
         };
-        async move { answer.await.map(|answer| answer.map(|body| body.map_err(hold))) }
+        async move {
+            answer
+                .await
+                .map(|answer| answer.map(|body| body.map_err(hold)))
+        }
     });
     let mut builder = Builder::new(TokioExecutor::new());
-    builder.http1().timer(TokioTimer::new()).header_read_timeout(NEXT_HEAD);
-    let mut serving = std::pin::pin!(
-        builder.serve_connection_with_upgrades(TokioIo::new(socket::Socket(stream, connection.clone())), service)
-    );
+    builder
+        .http1()
+        .timer(TokioTimer::new())
+        .header_read_timeout(NEXT_HEAD);
+    let mut serving = std::pin::pin!(builder.serve_connection_with_upgrades(
+        TokioIo::new(socket::Socket(stream, connection.clone())),
+        service
+    ));
     let silent = async {
         seam::sleep(FIRST_HEAD).await;
         !connection.was_used()
@@ -127,7 +152,11 @@ async fn serve(
     }
     serving.as_mut().graceful_shutdown();
     // A client that has sent only some of its headers would keep even a closing connection open.
-    let patience = if connection.was_used() { CLOSING } else { CLOSING / 50 };
+    let patience = if connection.was_used() {
+        CLOSING
+    } else {
+        CLOSING / 50
+    };
     while seam::timeout(patience, &mut serving).await.is_err()
         && connection.idle_for().is_none_or(|idle| idle < patience)
     {}

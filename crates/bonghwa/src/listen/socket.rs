@@ -1,4 +1,5 @@
-//! A socket that reports the progress of its writes. So a slow download counts as busy, and a stalled one as idle.
+//! A socket that reports the progress of its writes. So a slow download counts as busy, and a
+//! stalled one as idle.
 
 use std::io::{IoSlice, Result};
 use std::pin::Pin;
@@ -13,13 +14,21 @@ use super::connections::Connection;
 pub(super) struct Socket(pub TcpStream, pub Arc<Connection>);
 
 impl AsyncRead for Socket {
-    fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<Result<()>> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        into: &mut ReadBuf<'_>,
+    ) -> Poll<Result<()>> {
         Pin::new(&mut self.0).poll_read(context, into)
     }
 }
 
 impl AsyncWrite for Socket {
-    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<Result<usize>> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<Result<usize>> {
         self.poll_write_vectored(context, &[IoSlice::new(bytes)])
     }
 

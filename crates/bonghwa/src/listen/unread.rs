@@ -1,5 +1,6 @@
-//! Most HTTP/1 clients read the answer only after they have sent their whole request. If the server closes before
-//! that, they see a reset instead of the refusal. So the rest of a refused body is read, and thrown away.
+//! Most HTTP/1 clients read the answer only after they have sent their whole request. If the server
+//! closes before that, they see a reset instead of the refusal. So the rest of a refused body is
+//! read, and thrown away.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -19,7 +20,10 @@ use super::connections::Connection;
 const PATIENCE: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_secs(5);
 
-pub(super) fn read_to_the_end(request: Request<Incoming>, connection: &Arc<Connection>) -> Request<Body> {
+pub(super) fn read_to_the_end(
+    request: Request<Incoming>,
+    connection: &Arc<Connection>,
+) -> Request<Body> {
     match request.version() {
         Version::HTTP_2 => request.map(Body::new),
         _ => request.map(|body| Body::new(Unread(Body::new(body), connection.clone()))),
@@ -57,7 +61,9 @@ impl Drop for Unread {
     fn drop(&mut self) {
         if !self.0.is_end_stream() {
             let mut rest = std::mem::take(&mut self.0);
-            let discard = async move { while let Ok(Some(Ok(_))) = seam::timeout(PAUSE, rest.frame()).await {} };
+            let discard = async move {
+                while let Ok(Some(Ok(_))) = seam::timeout(PAUSE, rest.frame()).await {}
+            };
             seam::spawn(seam::timeout(PATIENCE, discard)).detach();
         }
     }

@@ -45,24 +45,41 @@ pub(super) async fn join<'a>(
 ) -> Result<Joined<'a>> {
     let roles = config.roles()?;
     let store = storage::open(config)?;
-    let log = if roles.need(Need::Log) { Some(open_log(config, member.identity.id, remote)?) } else { None };
+    let log = if roles.need(Need::Log) {
+        Some(open_log(config, member.identity.id, remote)?)
+    } else {
+        None
+    };
     if let Some((host, _)) = &log {
         let _ = doors.host.set(host.clone());
     }
     let local_meta = match &log {
         Some((host, _)) if roles.has("meta") => {
             let members = meta_members(config, member, remote).await?;
-            Some((open_meta(host, config.meta_options(members.clone())).await?, members))
+            Some((
+                open_meta(host, config.meta_options(members.clone())).await?,
+                members,
+            ))
         }
         _ => None,
     };
     let meta: Arc<dyn MetaClient> = match &local_meta {
         Some((local, members)) => {
             doors.meta.open(local.clone());
-            let others: Vec<String> = members.values().filter(|a| **a != member.address).cloned().collect();
-            Arc::new(MetaRouter::connect(&others, remote.clone())?.with_local(&member.address, local.clone()))
+            let others: Vec<String> = members
+                .values()
+                .filter(|a| **a != member.address)
+                .cloned()
+                .collect();
+            Arc::new(
+                MetaRouter::connect(&others, remote.clone())?
+                    .with_local(&member.address, local.clone()),
+            )
         }
-        None => Arc::new(MetaRouter::connect(&config.join_addresses(), remote.clone())?),
+        None => Arc::new(MetaRouter::connect(
+            &config.join_addresses(),
+            remote.clone(),
+        )?),
     };
     let view = ClusterView::follow(meta.clone());
     let local_failed = async {
@@ -85,17 +102,36 @@ pub(super) async fn join<'a>(
     member.register(&*meta, &view, remote).await?;
     member.identity.registered(config)?;
     let (log, local_meta) = (log.map(|(host, _)| host), local_meta.map(|(meta, _)| meta));
-    Ok(Joined { config, member, doors, remote, roles, store, log, local_meta, meta, view })
+    Ok(Joined {
+        config,
+        member,
+        doors,
+        remote,
+        roles,
+        store,
+        log,
+        local_meta,
+        meta,
+        view,
+    })
 }
 
 /// Opens the log of a data directory.
-pub fn open_log(config: &Config, id: u64, remote: &RemoteOptions) -> Result<(Arc<Host>, Arc<PeerTransport>)> {
+pub fn open_log(
+    config: &Config,
+    id: u64,
+    remote: &RemoteOptions,
+) -> Result<(Arc<Host>, Arc<PeerTransport>)> {
     let path = config.data_dir.join("log");
-    storage::create_directory(&path).with_context(|| format!("data_dir: creating {}", path.display()))?;
+    storage::create_directory(&path)
+        .with_context(|| format!("data_dir: creating {}", path.display()))?;
     let store = Store::open(&path, StoreOptions::default())
         .with_context(|| format!("opening the log in {}", path.display()))?;
     let transport = PeerTransport::new(remote.clone());
-    Ok((Host::new(id, store, transport.clone(), config.host_options()), transport))
+    Ok((
+        Host::new(id, store, transport.clone(), config.host_options()),
+        transport,
+    ))
 }
 
 /// Opens the control plane, and waits until it takes commands.
@@ -110,7 +146,10 @@ async fn wait_for_catalog(meta: &dyn MetaClient, view: &ClusterView, node: u64) 
     loop {
         let asked = seam::now();
         match meta.heartbeat(node, 0).await {
-            Ok(leader) => match view.wait_for_version(leader.version, Duration::from_secs(5)).await {
+            Ok(leader) => match view
+                .wait_for_version(leader.version, Duration::from_secs(5))
+                .await
+            {
                 Ok(_) => return view.expect(leader.version, asked),
                 Err(error) => tracing::warn!(%error, "waiting for the catalog"),
             },
@@ -138,29 +177,46 @@ pub(super) fn live(
     (task, disowned)
 }
 
-/// Returns the meta nodes and their addresses. The first start asks the nodes, and later starts use the stored list.
-async fn meta_members(config: &Config, member: &Member, remote: &RemoteOptions) -> Result<BTreeMap<u64, String>> {
+/// Returns the meta nodes and their addresses. The first start asks the nodes, and later starts use
+/// the stored list.
+async fn meta_members(
+    config: &Config,
+    member: &Member,
+    remote: &RemoteOptions,
+) -> Result<BTreeMap<u64, String>> {
     let peers = config.meta_peer_addresses();
     if peers.is_empty() {
-        return Ok(BTreeMap::from([(member.identity.id, member.address.clone())]));
+        return Ok(BTreeMap::from([(
+            member.identity.id,
+            member.address.clone(),
+        )]));
     }
     let path = config.data_dir.join(META_MEMBERS);
-    let known: BTreeMap<String, u64> =
-        std::fs::read_to_string(&path).ok().and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default();
-    let known: Option<BTreeMap<u64, String>> =
-        peers.iter().map(|peer| known.get(peer).map(|id| (*id, peer.clone()))).collect();
+    let known: BTreeMap<String, u64> = std::fs::read_to_string(&path)
+        .ok()
+        .and_then(|text| serde_json::from_str(&text).ok())
+        .unwrap_or_default();
+    let known: Option<BTreeMap<u64, String>> = peers
+        .iter()
+        .map(|peer| known.get(peer).map(|id| (*id, peer.clone())))
+        .collect();
     let members = match known {
         Some(members) => members,
         None => {
             let asked = membership::identify_peers(&peers, remote).await;
             let members: BTreeMap<u64, String> = asked.into_iter().collect();
-            let text: BTreeMap<&String, u64> = members.iter().map(|(id, address)| (address, *id)).collect();
-            remember(&serde_json::to_string(&text)?, &path).with_context(|| format!("writing {}", path.display()))?;
+            let text: BTreeMap<&String, u64> =
+                members.iter().map(|(id, address)| (address, *id)).collect();
+            remember(&serde_json::to_string(&text)?, &path)
+                .with_context(|| format!("writing {}", path.display()))?;
             members
         }
     };
     if members.len() != peers.len() {
-        bail!("meta_peers: two of {} are one node: list each once", config.meta_peers);
+        bail!(
+            "meta_peers: two of {} are one node: list each once",
+            config.meta_peers
+        );
     }
     if !members.contains_key(&member.identity.id) {
         bail!(
@@ -173,10 +229,14 @@ async fn meta_members(config: &Config, member: &Member, remote: &RemoteOptions) 
     Ok(members)
 }
 
-/// Refuses an empty catalog if the store has blocks, because the real catalog was lost. New partitions would reuse the
-/// old names and restart their positions at 0. The old blocks would be invisible, and a later rebuild could not
-/// separate old from new.
-async fn refuse_strange_blocks(view: &ClusterView, store: &BlockStore, config: &Config) -> Result<()> {
+/// Refuses an empty catalog if the store has blocks, because the real catalog was lost. New
+/// partitions would reuse the old names and restart their positions at 0. The old blocks would be
+/// invisible, and a later rebuild could not separate old from new.
+async fn refuse_strange_blocks(
+    view: &ClusterView,
+    store: &BlockStore,
+    config: &Config,
+) -> Result<()> {
     let catalog = view.current();
     if catalog.block_count() > 0 || catalog.all_partitions().next().is_some() {
         return Ok(());

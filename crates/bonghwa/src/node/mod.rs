@@ -46,8 +46,18 @@ pub struct PeerServices {
 impl PeerServices {
     /// Creates the services with no role open yet.
     pub fn new() -> Self {
-        let (meta, ingester, graph) = (DeferredRole::new(), DeferredRole::new(), DeferredRole::new());
-        PeerServices { host: Arc::default(), meta, ingester, graph, worker: WorkerDoor::new() }
+        let (meta, ingester, graph) = (
+            DeferredRole::new(),
+            DeferredRole::new(),
+            DeferredRole::new(),
+        );
+        PeerServices {
+            host: Arc::default(),
+            meta,
+            ingester,
+            graph,
+            worker: WorkerDoor::new(),
+        }
     }
 }
 
@@ -87,7 +97,11 @@ pub struct Node {
 impl Node {
     /// Returns the state of rules and alerts.
     pub fn store(&self) -> bonghwa_ruler::Store {
-        bonghwa_ruler::Store { node: self.member.identity.id, meta: self.meta.clone(), view: self.view.clone() }
+        bonghwa_ruler::Store {
+            node: self.member.identity.id,
+            meta: self.meta.clone(),
+            view: self.view.clone(),
+        }
     }
 
     /// Waits until records can be written, if this node receives or scrapes any.
@@ -95,15 +109,23 @@ impl Node {
         if self.receiver.is_none() && self.scraper.is_none() {
             return;
         }
-        let served = |catalog: &bonghwa_cluster::Catalog| Signal::ALL.iter().all(|s| !catalog.ring(*s).is_empty());
-        while self.view.wait_for(Duration::from_secs(10), served).await.is_err() {
+        let served = |catalog: &bonghwa_cluster::Catalog| {
+            Signal::ALL.iter().all(|s| !catalog.ring(*s).is_empty())
+        };
+        while self
+            .view
+            .wait_for(Duration::from_secs(10), served)
+            .await
+            .is_err()
+        {
             tracing::warn!(
                 "waiting for partitions on the rings: they need as many ingesters as replication_factor says"
             );
         }
     }
 
-    /// Waits until the process must exit: a log accepts no more writes, or another process took this node's identity.
+    /// Waits until the process must exit: a log accepts no more writes, or another process took
+    /// this node's identity.
     pub async fn failed(&self) -> anyhow::Error {
         let ingester = async {
             match &self.ingester {
@@ -126,14 +148,18 @@ impl Node {
 
     async fn disowned(&self) -> anyhow::Error {
         let mut disowned = self.disowned.clone();
-        match disowned.wait_for(Option::is_some).await.map(|why| why.clone()) {
+        match disowned
+            .wait_for(Option::is_some)
+            .await
+            .map(|why| why.clone())
+        {
             Ok(Some(why)) => anyhow::anyhow!(why),
             _ => std::future::pending().await,
         }
     }
 
-    /// Stops background writers while writes still work. Another node takes over scraping and rules, and pending span
-    /// metrics are written.
+    /// Stops background writers while writes still work. Another node takes over scraping and
+    /// rules, and pending span metrics are written.
     pub async fn stop_writing(&self) {
         if let Some(receiver) = &self.receiver {
             receiver.write_span_metrics_now().await;
@@ -148,8 +174,13 @@ impl Node {
 
     /// Leaves the cluster, if configured. The node's partitions are replaced, sealed and flushed.
     pub async fn drain(&self) {
-        let Some(patience) = self.drain_timeout.filter(|_| self.ingester.is_some()) else { return };
-        tracing::info!(?patience, "draining: partitions of this node are replaced and flushed");
+        let Some(patience) = self.drain_timeout.filter(|_| self.ingester.is_some()) else {
+            return;
+        };
+        tracing::info!(
+            ?patience,
+            "draining: partitions of this node are replaced and flushed"
+        );
         match membership::drain(&*self.meta, &self.view, self.member.identity.id, patience).await {
             Ok(()) => tracing::info!("drained"),
             Err(error) => {
@@ -185,8 +216,18 @@ pub fn identity(config: &Config, roles: &Roles) -> Result<Identity> {
 }
 
 /// Returns the options for calling other nodes.
-pub fn remote_options(config: &Config) -> Result<(RemoteOptions, Option<bonghwa_protocol::ServerTls>)> {
-    let Some(files) = config.tls_files() else { return Ok((RemoteOptions::default(), None)) };
+pub fn remote_options(
+    config: &Config,
+) -> Result<(RemoteOptions, Option<bonghwa_protocol::ServerTls>)> {
+    let Some(files) = config.tls_files() else {
+        return Ok((RemoteOptions::default(), None));
+    };
     let (server, client) = files.load()?;
-    Ok((RemoteOptions { tls: Some(client), ..RemoteOptions::default() }, Some(server)))
+    Ok((
+        RemoteOptions {
+            tls: Some(client),
+            ..RemoteOptions::default()
+        },
+        Some(server),
+    ))
 }

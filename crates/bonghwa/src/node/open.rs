@@ -1,4 +1,5 @@
-//! Opens the roles of a node, with one function for each. [`crate::roles`] says what each role needs.
+//! Opens the roles of a node, with one function for each. [`crate::roles`] says what each role
+//! needs.
 
 use std::sync::Arc;
 
@@ -24,13 +25,30 @@ use crate::tenancy::{Tenancy, warn_of_split_signals};
 
 impl Node {
     /// Opens the roles. When this returns, the logs that only this node keeps have been replayed.
-    pub async fn open(config: &Config, member: Member, doors: &PeerServices, remote: RemoteOptions) -> Result<Node> {
+    pub async fn open(
+        config: &Config,
+        member: Member,
+        doors: &PeerServices,
+        remote: RemoteOptions,
+    ) -> Result<Node> {
         let node = join(config, &member, doors, &remote).await?;
-        let (heartbeats, disowned) = live(&member, &node.meta, &node.view, &remote, config.cluster.heartbeat.0);
+        let (heartbeats, disowned) = live(
+            &member,
+            &node.meta,
+            &node.view,
+            &remote,
+            config.cluster.heartbeat.0,
+        );
         let mut tasks = vec![heartbeats];
         let ingester = node.ingester().await?;
-        let local = ingester.clone().map(|ingester| (member.identity.id, ingester as Arc<dyn IngesterClient>));
-        let directory = Arc::new(ClusterDirectory::new(node.view.clone(), local, connect_ingester(remote.clone())));
+        let local = ingester
+            .clone()
+            .map(|ingester| (member.identity.id, ingester as Arc<dyn IngesterClient>));
+        let directory = Arc::new(ClusterDirectory::new(
+            node.view.clone(),
+            local,
+            connect_ingester(remote.clone()),
+        ));
         let writes = node.write_path(&directory);
         let (data, cache) = node.read_path(&directory, &mut tasks).await?;
         Ok(Node {
@@ -47,7 +65,9 @@ impl Node {
             ingesters: directory.leaders(),
             data,
             cache,
-            drain_timeout: config.drain_on_shutdown.then_some(config.cluster.drain_timeout.0),
+            drain_timeout: config
+                .drain_on_shutdown
+                .then_some(config.cluster.drain_timeout.0),
             disowned,
             _tasks: tasks,
         })
@@ -64,10 +84,18 @@ impl Joined<'_> {
             span_metrics.instance.clone_from(&self.member.identity.name);
         }
         if let Some(service_graph) = &mut options.service_graph {
-            service_graph.counting.instance.clone_from(&self.member.identity.name);
+            service_graph
+                .counting
+                .instance
+                .clone_from(&self.member.identity.name);
             service_graph.peers = Some(graph_peers(self.member, self.remote));
         }
-        Some(Receiver::new(options, self.meta.clone(), self.view.clone(), directory.clone()))
+        Some(Receiver::new(
+            options,
+            self.meta.clone(),
+            self.view.clone(),
+            directory.clone(),
+        ))
     }
 
     async fn read_path(
@@ -79,30 +107,55 @@ impl Joined<'_> {
             return Ok((None, None));
         }
         let cache = RangeCache::open(&self.config.cache_options()).await?;
-        let options = EngineOptions { ranges: cache.clone(), ..self.config.engine_options() };
+        let options = EngineOptions {
+            ranges: cache.clone(),
+            ..self.config.engine_options()
+        };
         let blocks = storage::patient(self.config, &self.store)?;
         let mut engine = Engine::new(self.view.clone(), directory.clone(), blocks, options);
-        // A ruler without the querier role does not distribute queries. Rules must not wait for queriers that
-        // dashboards keep busy.
+        // A ruler without the querier role does not distribute queries. Rules must not wait for
+        // queriers that dashboards keep busy.
         if self.roles.has("querier") {
             engine = engine.with_peers(peers(self.config, self.member, self.doors, self.remote));
         }
-        let (tenants, polling) = StoredTenants::follow(self.view.clone(), directory.leaders()).await;
+        let (tenants, polling) =
+            StoredTenants::follow(self.view.clone(), directory.leaders()).await;
         let single = self.config.tenancy == Tenancy::Single;
         tasks.push(polling);
         tasks.extend((!single).then(|| seam::spawn(warn_of_split_signals(tenants.clone()))));
-        Ok((Some(Data { engine: Arc::new(engine), tenants, single }), cache))
+        Ok((
+            Some(Data {
+                engine: Arc::new(engine),
+                tenants,
+                single,
+            }),
+            cache,
+        ))
     }
 
     async fn ingester(&self) -> Result<Option<Arc<Ingester>>> {
-        let Some(log) = self.log.clone().filter(|_| self.roles.has("ingester")) else { return Ok(None) };
+        let Some(log) = self.log.clone().filter(|_| self.roles.has("ingester")) else {
+            return Ok(None);
+        };
         let (id, options) = (self.member.identity.id, self.config.ingester_options());
-        let opened = Ingester::open(id, log, self.meta.clone(), self.view.clone(), self.store.clone(), options).await?;
+        let opened = Ingester::open(
+            id,
+            log,
+            self.meta.clone(),
+            self.view.clone(),
+            self.store.clone(),
+            options,
+        )
+        .await?;
         self.doors.ingester.open(opened.clone());
         Ok(Some(opened))
     }
 
-    fn distributor(&self, writes: Option<Arc<Receiver>>, tasks: &mut Vec<seam::Task>) -> Option<Arc<Receiver>> {
+    fn distributor(
+        &self,
+        writes: Option<Arc<Receiver>>,
+        tasks: &mut Vec<seam::Task>,
+    ) -> Option<Arc<Receiver>> {
         let receiver = writes.filter(|_| self.roles.has("distributor"))?;
         self.doors.graph.open(receiver.clone());
         tasks.push(seam::spawn(receiver.clone().write_span_metrics()));
@@ -119,28 +172,55 @@ impl Joined<'_> {
         if !self.roles.has("compactor") {
             return Ok(None);
         }
-        let (id, options) = (self.member.identity.id, self.config.compactor.options(&self.config.retention));
-        let storage =
-            Storage { store: storage::patient(self.config, &self.store)?, local_root: self.store.local_root.clone() };
-        let compactor =
-            Compactor::new(id, self.meta.clone(), self.view.clone(), storage, options).map_err(Error::msg)?;
+        let (id, options) = (
+            self.member.identity.id,
+            self.config.compactor.options(&self.config.retention),
+        );
+        let storage = Storage {
+            store: storage::patient(self.config, &self.store)?,
+            local_root: self.store.local_root.clone(),
+        };
+        let compactor = Compactor::new(id, self.meta.clone(), self.view.clone(), storage, options)
+            .map_err(Error::msg)?;
         tasks.push(seam::spawn(compactor.clone().run()));
         Ok(Some(compactor))
     }
 
     fn scraper(&self, writes: Option<Arc<Receiver>>) -> Result<Option<Arc<Scraper>>> {
-        let Some(writes) = writes.filter(|_| self.roles.has("scraper")) else { return Ok(None) };
-        let options = self.config.scrape.options(self.config.cluster.unreachable_after.0);
-        let (options, sink) = (options.map_err(Error::msg).context("scrape.tenant")?, Arc::new(ToDistributor(writes)));
-        let scraper = Scraper::start(options, self.member.identity.id, self.meta.clone(), self.view.clone(), sink);
+        let Some(writes) = writes.filter(|_| self.roles.has("scraper")) else {
+            return Ok(None);
+        };
+        let options = self
+            .config
+            .scrape
+            .options(self.config.cluster.unreachable_after.0);
+        let (options, sink) = (
+            options.map_err(Error::msg).context("scrape.tenant")?,
+            Arc::new(ToDistributor(writes)),
+        );
+        let scraper = Scraper::start(
+            options,
+            self.member.identity.id,
+            self.meta.clone(),
+            self.view.clone(),
+            sink,
+        );
         scraper.map(Some).context("scrape.config")
     }
 
     fn ruler(&self, writes: Option<Arc<Receiver>>, data: Option<Data>) -> Result<Option<Ruler>> {
-        let Some((writes, data)) = writes.zip(data).filter(|_| self.roles.has("ruler")) else { return Ok(None) };
-        let store = Store { node: self.member.identity.id, meta: self.meta.clone(), view: self.view.clone() };
+        let Some((writes, data)) = writes.zip(data).filter(|_| self.roles.has("ruler")) else {
+            return Ok(None);
+        };
+        let store = Store {
+            node: self.member.identity.id,
+            meta: self.meta.clone(),
+            view: self.view.clone(),
+        };
         let sink = Arc::new(ToDistributor(writes));
-        Ruler::start(self.config.ruler_options(), store, data, sink).map(Some).map_err(Error::msg)
+        Ruler::start(self.config.ruler_options(), store, data, sink)
+            .map(Some)
+            .map_err(Error::msg)
     }
 }
 
@@ -162,5 +242,8 @@ fn graph_peers(member: &Member, remote: &RemoteOptions) -> GraphPeers {
     let connect = move |address: &str| -> Result<Arc<dyn GraphClient>, RpcError> {
         Ok(Arc::new(RemoteGraph::connect(address, remote.clone())?))
     };
-    GraphPeers { node: member.identity.id, connect: Arc::new(connect) }
+    GraphPeers {
+        node: member.identity.id,
+        connect: Arc::new(connect),
+    }
 }

@@ -1,5 +1,5 @@
-//! The client side of the stream to another node. Requests of all groups are sent in frames. Responses are matched to
-//! callers by number.
+//! The client side of the stream to another node. Requests of all groups are sent in frames.
+//! Responses are matched to callers by number.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -41,7 +41,11 @@ impl Link {
     pub(super) fn new(address: &str, options: RemoteOptions) -> Self {
         let (calls, queue) = mpsc::channel(QUEUE);
         let task = seam::spawn(run(address.to_owned(), options, queue));
-        Link { address: address.to_owned(), calls, _task: task }
+        Link {
+            address: address.to_owned(),
+            calls,
+            _task: task,
+        }
     }
 
     pub(super) fn calls(&self) -> mpsc::Sender<Call> {
@@ -64,23 +68,39 @@ async fn run(address: String, options: RemoteOptions, mut queue: mpsc::Receiver<
         let broken = stream(channel.clone(), first, &mut queue).await;
         tracing::debug!(address, broken, "the stream to a node ended");
         let until = seam::now() + PAUSE;
-        // Calls during the pause would hit the same error. Fail them now, and let their senders retry.
-        while let Ok(Some(call)) = seam::timeout(until.saturating_duration_since(seam::now()), queue.recv()).await {
+        // Calls during the pause would hit the same error. Fail them now, and let their senders
+        // retry.
+        while let Ok(Some(call)) =
+            seam::timeout(until.saturating_duration_since(seam::now()), queue.recv()).await
+        {
             let _ = call.answer.send(Err(broken.clone()));
         }
     }
 }
 
-/// Runs one stream until it breaks, and returns the reason. All its calls have been answered by then.
+/// Runs one stream until it breaks, and returns the reason. All its calls have been answered by
+/// then.
 async fn stream(channel: Channel, first: Call, queue: &mut mpsc::Receiver<Call>) -> String {
     let waiting = Waiting::default();
     let mut number = 0;
     let mut frame = |calls: Vec<Call>| {
         let mut messages = Vec::with_capacity(calls.len());
-        for Call { group, kind, body, answer } in calls {
+        for Call {
+            group,
+            kind,
+            body,
+            answer,
+        } in calls
+        {
             number += 1;
             waiting.lock().insert(number, answer);
-            messages.push(v1::LogMessage { id: number, group, kind: u32::from(kind), body, ..Default::default() });
+            messages.push(v1::LogMessage {
+                id: number,
+                group,
+                kind: u32::from(kind),
+                body,
+                ..Default::default()
+            });
         }
         v1::LogFrame { messages }
     };
@@ -88,7 +108,10 @@ async fn stream(channel: Channel, first: Call, queue: &mut mpsc::Receiver<Call>)
     // The first frame travels with the request, so that the stream opens at once. The channel is
     // new and has room for it.
     let _ = frames.try_send(frame(gather(first, queue)));
-    let broken = match client(channel).exchange(ReceiverStream::new(outgoing)).await {
+    let broken = match client(channel)
+        .exchange(ReceiverStream::new(outgoing))
+        .await
+    {
         Err(status) => status.to_string(),
         Ok(answers) => {
             let write = async {

@@ -25,10 +25,14 @@ pub async fn identify(address: &str, options: &RemoteOptions) -> Result<v1::Iden
     let mut client = PeerClient::new(connect(address, options)?);
     match seam::timeout(IDENTIFY, client.identify(v1::IdentifyRequest {})).await {
         Ok(answer) => Ok(answer?.into_inner()),
-        Err(_) => Err(RpcError::timeout(format!("{address} did not say who it is within {IDENTIFY:?}"))),
+        Err(_) => Err(RpcError::timeout(format!(
+            "{address} did not say who it is within {IDENTIFY:?}"
+        ))),
     }
 }
 
 fn client(channel: tonic::transport::Channel) -> PeerClient<tonic::transport::Channel> {
-    PeerClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES).max_encoding_message_size(MAX_MESSAGE_BYTES)
+    PeerClient::new(channel)
+        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+        .max_encoding_message_size(MAX_MESSAGE_BYTES)
 }

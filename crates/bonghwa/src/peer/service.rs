@@ -12,7 +12,8 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::FRAME_BYTES;
 
-/// The maximum number of messages per stream that are handled at once. Further messages stay unread.
+/// The maximum number of messages per stream that are handled at once. Further messages stay
+/// unread.
 const AT_WORK: usize = 256;
 
 /// Serves other nodes.
@@ -36,7 +37,10 @@ impl PeerService {
 impl Peer for PeerService {
     type ExchangeStream = BoxStream<'static, Result<v1::LogFrame, Status>>;
 
-    async fn identify(&self, _: Request<v1::IdentifyRequest>) -> Result<Response<v1::Identity>, Status> {
+    async fn identify(
+        &self,
+        _: Request<v1::IdentifyRequest>,
+    ) -> Result<Response<v1::Identity>, Status> {
         Ok(Response::new(self.identity.clone()))
     }
 
@@ -44,14 +48,19 @@ impl Peer for PeerService {
         &self,
         request: Request<Streaming<v1::LogFrame>>,
     ) -> Result<Response<Self::ExchangeStream>, Status> {
-        let exchange =
-            Exchange { frames: request.into_inner(), host: self.host.clone(), at_work: FuturesUnordered::new() };
-        Ok(Response::new(stream::unfold(exchange, Exchange::next).boxed()))
+        let exchange = Exchange {
+            frames: request.into_inner(),
+            host: self.host.clone(),
+            at_work: FuturesUnordered::new(),
+        };
+        Ok(Response::new(
+            stream::unfold(exchange, Exchange::next).boxed(),
+        ))
     }
 }
 
-/// One stream from another node. Responses are sent as they become ready. A single task does all the work, because
-/// waking a second task costs a follower more than most messages do.
+/// One stream from another node. Responses are sent as they become ready. A single task does all
+/// the work, because waking a second task costs a follower more than most messages do.
 struct Exchange {
     frames: Streaming<v1::LogFrame>,
     host: Arc<OnceLock<Arc<Host>>>,
@@ -93,14 +102,26 @@ impl Exchange {
 }
 
 async fn answer(host: Option<Arc<Host>>, message: v1::LogMessage) -> v1::LogMessage {
-    let v1::LogMessage { id, group, kind, body, .. } = message;
+    let v1::LogMessage {
+        id,
+        group,
+        kind,
+        body,
+        ..
+    } = message;
     let kind = u8::try_from(kind).ok().and_then(RpcKind::from_u8);
     let answer = match (host, kind) {
-        (Some(host), Some(kind)) => host.handle_rpc(&group, kind, body).await.map_err(|error| error.to_string()),
+        (Some(host), Some(kind)) => host
+            .handle_rpc(&group, kind, body)
+            .await
+            .map_err(|error| error.to_string()),
         (None, _) => Err("this node has no log open: it is starting, or has none".to_owned()),
         (_, None) => Err("this node does not know the kind of the message: upgrade it".to_owned()),
     };
-    let mut answered = v1::LogMessage { id, ..Default::default() };
+    let mut answered = v1::LogMessage {
+        id,
+        ..Default::default()
+    };
     match answer {
         Ok(body) => answered.body = body,
         Err(error) => answered.error = error,

@@ -28,8 +28,12 @@ pub fn check_url(text: &str) -> Result<(), String> {
     match url.scheme() {
         "file" | "memory" => Ok(()),
         "s3" if url.host_str().is_some() => Ok(()),
-        "s3" => Err(format!("{text:?} names no bucket: write s3://bucket/prefix")),
-        other => Err(format!("{text:?} has the scheme {other:?}: this build writes to file://, s3:// and memory://")),
+        "s3" => Err(format!(
+            "{text:?} names no bucket: write s3://bucket/prefix"
+        )),
+        other => Err(format!(
+            "{text:?} has the scheme {other:?}: this build writes to file://, s3:// and memory://"
+        )),
     }
 }
 
@@ -37,14 +41,26 @@ pub fn check_url(text: &str) -> Result<(), String> {
 pub fn open(config: &Config) -> Result<BlockStore> {
     let url = Url::parse(&config.object_store_url())?;
     match url.scheme() {
-        "memory" => Ok(BlockStore { store: Arc::new(InMemory::new()), local_root: None }),
+        "memory" => Ok(BlockStore {
+            store: Arc::new(InMemory::new()),
+            local_root: None,
+        }),
         "file" => {
-            let Ok(root) = url.to_file_path() else { bail!("object_store: {url} is no path on this machine") };
-            create_directory(&root).with_context(|| format!("object_store: creating {}", root.display()))?;
+            let Ok(root) = url.to_file_path() else {
+                bail!("object_store: {url} is no path on this machine")
+            };
+            create_directory(&root)
+                .with_context(|| format!("object_store: creating {}", root.display()))?;
             let store = LocalFileSystem::new_with_prefix(&root)?;
-            Ok(BlockStore { store: Arc::new(store), local_root: Some(root) })
+            Ok(BlockStore {
+                store: Arc::new(store),
+                local_root: Some(root),
+            })
         }
-        _ => Ok(BlockStore { store: bucket(config, &url, Retries::Few)?, local_root: None }),
+        _ => Ok(BlockStore {
+            store: bucket(config, &url, Retries::Few)?,
+            local_root: None,
+        }),
     }
 }
 
@@ -60,11 +76,16 @@ enum Retries {
 /// Returns the store for queries and compactions. Its retries outlast a minute of throttling.
 pub fn patient(config: &Config, open: &BlockStore) -> Result<Arc<dyn ObjectStore>> {
     let url = Url::parse(&config.object_store_url())?;
-    if url.scheme() == "s3" { bucket(config, &url, Retries::Patient) } else { Ok(open.store.clone()) }
+    if url.scheme() == "s3" {
+        bucket(config, &url, Retries::Patient)
+    } else {
+        Ok(open.store.clone())
+    }
 }
 
 fn bucket(config: &Config, url: &Url, retries: Retries) -> Result<Arc<dyn ObjectStore>> {
-    let store = s3::S3::open(&config.s3, url.host_str().unwrap_or_default(), retries).context("object_store")?;
+    let store = s3::S3::open(&config.s3, url.host_str().unwrap_or_default(), retries)
+        .context("object_store")?;
     Ok(match url.path().trim_matches('/') {
         "" => Arc::new(store),
         prefix => Arc::new(PrefixStore::new(store, prefix)),
@@ -72,7 +93,10 @@ fn bucket(config: &Config, url: &Url, retries: Retries) -> Result<Arc<dyn Object
 }
 
 /// Returns the objects of a signal.
-pub fn objects(store: &dyn ObjectStore, signal: Signal) -> BoxStream<'static, object_store::Result<ObjectMeta>> {
+pub fn objects(
+    store: &dyn ObjectStore,
+    signal: Signal,
+) -> BoxStream<'static, object_store::Result<ObjectMeta>> {
     store.list(Some(&ObjectPath::from(signal.as_str())))
 }
 
@@ -89,10 +113,16 @@ pub async fn any_object(store: &dyn ObjectStore) -> object_store::Result<Option<
 /// Creates a directory, and those above it that are missing, so that they survive a power cut.
 pub fn create_directory(path: &Path) -> io::Result<()> {
     let path = std::path::absolute(path)?;
-    let missing: Vec<&Path> = path.ancestors().take_while(|directory| !directory.exists()).collect();
+    let missing: Vec<&Path> = path
+        .ancestors()
+        .take_while(|directory| !directory.exists())
+        .collect();
     std::fs::create_dir_all(&path)?;
     // A new directory is an entry in its parent, so the parent must be synced.
-    missing.into_iter().filter_map(Path::parent).try_for_each(sync)
+    missing
+        .into_iter()
+        .filter_map(Path::parent)
+        .try_for_each(sync)
 }
 
 /// Syncs the entries of a directory.
@@ -111,12 +141,23 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let url = format!("file://{}/a/b", dir.path().display());
         for object_store in [url, "memory://".into()] {
-            let store = open(&Config { object_store, ..Config::default() }).unwrap().store;
+            let store = open(&Config {
+                object_store,
+                ..Config::default()
+            })
+            .unwrap()
+            .store;
             assert_eq!(any_object(store.as_ref()).await.unwrap(), None);
             store.put(&"other/x".into(), "x".into()).await.unwrap();
             assert_eq!(any_object(store.as_ref()).await.unwrap(), None);
-            store.put(&"traces/l0/x.parquet".into(), "x".into()).await.unwrap();
-            assert_eq!(any_object(store.as_ref()).await.unwrap(), Some("traces/l0/x.parquet".into()));
+            store
+                .put(&"traces/l0/x.parquet".into(), "x".into())
+                .await
+                .unwrap();
+            assert_eq!(
+                any_object(store.as_ref()).await.unwrap(),
+                Some("traces/l0/x.parquet".into())
+            );
         }
     }
 

@@ -1,5 +1,5 @@
-//! The only time limits on requests to the object store. One limit for a whole request would either cut off large
-//! transfers on a slow link, or wait far too long for a dead connection.
+//! The only time limits on requests to the object store. One limit for a whole request would either
+//! cut off large transfers on a slow link, or wait far too long for a dead connection.
 
 use std::io;
 use std::time::Duration;
@@ -10,8 +10,8 @@ use futures::stream;
 use http_body_util::{BodyExt, StreamBody};
 use object_store::ClientOptions;
 use object_store::client::{
-    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpResponseBody, HttpService,
-    ReqwestConnector,
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse,
+    HttpResponseBody, HttpService, ReqwestConnector,
 };
 
 /// How long the server may be silent before its answer, and within it.
@@ -29,7 +29,9 @@ struct Limited(HttpClient);
 
 impl HttpConnector for TimeLimits {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(Limited(ReqwestConnector::default().connect(options)?)))
+        Ok(HttpClient::new(Limited(
+            ReqwestConnector::default().connect(options)?,
+        )))
     }
 }
 
@@ -41,14 +43,23 @@ impl HttpService for Limited {
             bytes => UPLOAD + Duration::from_secs(bytes / SLOWEST_LINK),
         };
         let next = |mut body: HttpResponseBody| async move {
-            Ok(within(SILENCE, body.frame()).await?.transpose()?.map(|frame| (frame, body)))
+            Ok(within(SILENCE, body.frame())
+                .await?
+                .transpose()?
+                .map(|frame| (frame, body)))
         };
         let answer = within(limit, self.0.execute(request)).await??;
-        Ok(answer.map(|body| HttpResponseBody::new(StreamBody::new(stream::try_unfold(body, next)))))
+        Ok(answer
+            .map(|body| HttpResponseBody::new(StreamBody::new(stream::try_unfold(body, next)))))
     }
 }
 
 async fn within<T>(limit: Duration, work: impl Future<Output = T>) -> Result<T, HttpError> {
-    let silent = |_| HttpError::new(HttpErrorKind::Timeout, io::Error::other(format!("no answer for {limit:?}")));
+    let silent = |_| {
+        HttpError::new(
+            HttpErrorKind::Timeout,
+            io::Error::other(format!("no answer for {limit:?}")),
+        )
+    };
     seam::timeout(limit, work).await.map_err(silent)
 }

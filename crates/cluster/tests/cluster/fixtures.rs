@@ -13,13 +13,28 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 
 pub fn node(id: u64) -> v1::Node {
-    v1::Node { id, name: format!("n{id}"), address: format!("n{id}:7801"), ..Default::default() }
+    v1::Node {
+        id,
+        name: format!("n{id}"),
+        address: format!("n{id}:7801"),
+        ..Default::default()
+    }
 }
 
 pub fn partition(name: &str, state: v1::PartitionState, replicas: &[u64]) -> v1::Partition {
-    let signal = if name.starts_with("logs") { v1::Signal::Logs } else { v1::Signal::Traces };
+    let signal = if name.starts_with("logs") {
+        v1::Signal::Logs
+    } else {
+        v1::Signal::Traces
+    };
     let (signal, state, replicas) = (signal.into(), state.into(), replicas.to_vec());
-    v1::Partition { name: name.into(), signal, state, replicas, watermark: 0 }
+    v1::Partition {
+        name: name.into(),
+        signal,
+        state,
+        replicas,
+        watermark: 0,
+    }
 }
 
 pub fn active(name: &str, replicas: &[u64]) -> v1::Partition {
@@ -35,7 +50,12 @@ pub fn block(path: &str, tenants: &[(&str, i64, i64)]) -> v1::Block {
         ..Default::default()
     };
     let signal = v1::Signal::from(Signal::Logs).into();
-    v1::Block { path: path.into(), signal, tenants: tenants.iter().map(rows).collect(), ..Default::default() }
+    v1::Block {
+        path: path.into(),
+        signal,
+        tenants: tenants.iter().map(rows).collect(),
+        ..Default::default()
+    }
 }
 
 pub fn tenant(name: &str) -> TenantId {
@@ -43,11 +63,17 @@ pub fn tenant(name: &str) -> TenantId {
 }
 
 pub fn snapshot(snapshot: v1::Snapshot) -> v1::Event {
-    v1::Event { version: snapshot.version, kind: Some(Kind::Snapshot(snapshot)) }
+    v1::Event {
+        version: snapshot.version,
+        kind: Some(Kind::Snapshot(snapshot)),
+    }
 }
 
 pub fn change(version: u64, change: v1::Change) -> v1::Event {
-    v1::Event { version, kind: Some(Kind::Change(change)) }
+    v1::Event {
+        version,
+        kind: Some(Kind::Change(change)),
+    }
 }
 
 /// The sending end of one watch.
@@ -62,7 +88,9 @@ impl Watch {
     }
 
     pub fn fail(self) {
-        self.events.send(Err(RpcError::unavailable("gone"))).unwrap();
+        self.events
+            .send(Err(RpcError::unavailable("gone")))
+            .unwrap();
     }
 }
 
@@ -76,7 +104,13 @@ impl ScriptedMeta {
     /// Creates a mock meta that fails the first `refuse` watch calls.
     pub fn new(refuse: usize) -> (Arc<Self>, mpsc::UnboundedReceiver<Watch>) {
         let (watches, receiver) = mpsc::unbounded_channel();
-        (Arc::new(ScriptedMeta { watches, refuse: Mutex::new(refuse) }), receiver)
+        (
+            Arc::new(ScriptedMeta {
+                watches,
+                refuse: Mutex::new(refuse),
+            }),
+            receiver,
+        )
     }
 }
 
@@ -90,7 +124,10 @@ impl MetaClient for ScriptedMeta {
         Err(RpcError::internal("not here"))
     }
 
-    async fn watch(&self, from_version: u64) -> Result<BoxStream<'static, Result<v1::Event, RpcError>>, RpcError> {
+    async fn watch(
+        &self,
+        from_version: u64,
+    ) -> Result<BoxStream<'static, Result<v1::Event, RpcError>>, RpcError> {
         let refuse = {
             let mut left = self.refuse.lock();
             let refuse = *left > 0;
@@ -101,7 +138,10 @@ impl MetaClient for ScriptedMeta {
             return Err(RpcError::unavailable("starting"));
         }
         let (events, receiver) = mpsc::unbounded_channel();
-        let _ = self.watches.send(Watch { from_version, events });
+        let _ = self.watches.send(Watch {
+            from_version,
+            events,
+        });
         Ok(UnboundedReceiverStream::new(receiver).boxed())
     }
 }

@@ -23,7 +23,11 @@ impl MetaNode {
     fn answer(&self) -> Result<u64, RpcError> {
         self.asked.lock().push(self.id);
         let mut answers = self.answers.lock();
-        let answer = if answers.len() > 1 { answers.remove(0) } else { answers[0].clone() };
+        let answer = if answers.len() > 1 {
+            answers.remove(0)
+        } else {
+            answers[0].clone()
+        };
         answer.map_or(Ok(self.id), |kind| Err(RpcError::new(kind, "no")))
     }
 }
@@ -31,14 +35,23 @@ impl MetaNode {
 #[async_trait]
 impl MetaClient for MetaNode {
     async fn execute(&self, _: v1::Command) -> Result<v1::CommandResult, RpcError> {
-        self.answer().map(|version| v1::CommandResult { version, outcome: None })
+        self.answer().map(|version| v1::CommandResult {
+            version,
+            outcome: None,
+        })
     }
 
     async fn heartbeat(&self, _: u64, _: u64) -> Result<v1::HeartbeatResponse, RpcError> {
-        self.answer().map(|version| v1::HeartbeatResponse { known: true, version })
+        self.answer().map(|version| v1::HeartbeatResponse {
+            known: true,
+            version,
+        })
     }
 
-    async fn watch(&self, _: u64) -> Result<BoxStream<'static, Result<v1::Event, RpcError>>, RpcError> {
+    async fn watch(
+        &self,
+        _: u64,
+    ) -> Result<BoxStream<'static, Result<v1::Event, RpcError>>, RpcError> {
         self.answer().map(|_| futures::stream::empty().boxed())
     }
 }
@@ -46,17 +59,34 @@ impl MetaClient for MetaNode {
 fn router(answers: [Vec<Option<RpcErrorKind>>; 3]) -> (MetaRouter, Asked) {
     let asked = Asked::default();
     let node = |(id, answers)| -> (String, Arc<dyn MetaClient>) {
-        (format!("m{id}:7801"), Arc::new(MetaNode { id, asked: asked.clone(), answers: Mutex::new(answers) }))
+        (
+            format!("m{id}:7801"),
+            Arc::new(MetaNode {
+                id,
+                asked: asked.clone(),
+                answers: Mutex::new(answers),
+            }),
+        )
     };
-    (MetaRouter::new((1..).zip(answers).map(node).collect()).with_patience(Duration::from_secs(3)), asked)
+    (
+        MetaRouter::new((1..).zip(answers).map(node).collect())
+            .with_patience(Duration::from_secs(3)),
+        asked,
+    )
 }
 
 fn not_leader(leader: u64) -> Option<RpcErrorKind> {
-    Some(RpcErrorKind::NotLeader { leader: (leader > 0).then(|| format!("m{leader}:7801")) })
+    Some(RpcErrorKind::NotLeader {
+        leader: (leader > 0).then(|| format!("m{leader}:7801")),
+    })
 }
 
 async fn run(router: &MetaRouter, kind: Kind) -> Result<u64, RpcErrorKind> {
-    router.execute(v1::Command { kind: Some(kind) }).await.map(|r| r.version).map_err(|e| e.kind)
+    router
+        .execute(v1::Command { kind: Some(kind) })
+        .await
+        .map(|r| r.version)
+        .map_err(|e| e.kind)
 }
 
 fn seal() -> Kind {
@@ -84,14 +114,25 @@ async fn only_commands_that_bear_it_are_repeated() {
     let (second, asked) = router(answers());
     assert_eq!(run(&second, create()).await, Err(RpcErrorKind::Timeout));
     assert_eq!(*asked.lock(), [1]);
-    let (third, _) = router([vec![Some(RpcErrorKind::Unreachable)], vec![not_leader(0), None], vec![not_leader(0)]]);
+    let (third, _) = router([
+        vec![Some(RpcErrorKind::Unreachable)],
+        vec![not_leader(0), None],
+        vec![not_leader(0)],
+    ]);
     assert_eq!(run(&third, create()).await, Ok(2), "an election passed");
 }
 
 #[tokio::test(start_paused = true)]
 async fn without_a_leader_it_gives_up() {
-    let (none, _) = router([vec![not_leader(0)], vec![not_leader(0)], vec![not_leader(0)]]);
-    assert_eq!(run(&none, seal()).await, Err(RpcErrorKind::NotLeader { leader: None }));
+    let (none, _) = router([
+        vec![not_leader(0)],
+        vec![not_leader(0)],
+        vec![not_leader(0)],
+    ]);
+    assert_eq!(
+        run(&none, seal()).await,
+        Err(RpcErrorKind::NotLeader { leader: None })
+    );
     let empty = MetaRouter::new(vec![]).with_patience(Duration::from_secs(1));
     assert_eq!(run(&empty, seal()).await, Err(RpcErrorKind::Unavailable));
     assert!(empty.watch(0).await.is_err());

@@ -1,4 +1,5 @@
-//! Tests how a node follows meta's watch stream. Tokio's clock is paused, so waits take no real time.
+//! Tests how a node follows meta's watch stream. Tokio's clock is paused, so waits take no real
+//! time.
 
 use std::time::Duration;
 
@@ -10,11 +11,20 @@ use crate::fixtures::{ScriptedMeta, block, change, node, snapshot};
 const LONG: Duration = Duration::from_secs(600);
 
 fn at(version: u64) -> v1::Event {
-    snapshot(v1::Snapshot { version, ..Default::default() })
+    snapshot(v1::Snapshot {
+        version,
+        ..Default::default()
+    })
 }
 
 fn next(version: u64) -> v1::Event {
-    change(version, v1::Change { nodes: vec![node(version)], ..Default::default() })
+    change(
+        version,
+        v1::Change {
+            nodes: vec![node(version)],
+            ..Default::default()
+        },
+    )
 }
 
 #[tokio::test(start_paused = true)]
@@ -33,7 +43,11 @@ async fn it_follows_and_resumes_where_it_was() {
     watch.send(next(6));
     assert!(view.wait_for(LONG, |c| c.node(6).is_some()).await.is_ok());
     drop(watch);
-    assert_eq!(watches.recv().await.unwrap().from_version, 6, "also after a stream that just ends");
+    assert_eq!(
+        watches.recv().await.unwrap().from_version,
+        6,
+        "also after a stream that just ends"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -59,12 +73,20 @@ async fn a_snapshot_may_interrupt_and_come_in_pieces() {
     let watch = watches.recv().await.unwrap();
     watch.send(at(5));
     let piece = |path: &str, continues| {
-        snapshot(v1::Snapshot { version: 9, blocks: vec![block(path, &[])], continues, ..Default::default() })
+        snapshot(v1::Snapshot {
+            version: 9,
+            blocks: vec![block(path, &[])],
+            continues,
+            ..Default::default()
+        })
     };
     watch.send(piece("b1", true));
     watch.send(piece("b2", false));
     watch.send(next(10));
-    assert_eq!(view.wait_for_version(10, LONG).await.unwrap().block_count(), 2);
+    assert_eq!(
+        view.wait_for_version(10, LONG).await.unwrap().block_count(),
+        2
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -73,9 +95,15 @@ async fn waiting_ends() {
     let timeout = Duration::from_secs(3);
     assert_eq!(
         view.wait_for_version(1, timeout).await.unwrap_err(),
-        ClusterError::Timeout { version: 0, after: timeout }
+        ClusterError::Timeout {
+            version: 0,
+            after: timeout
+        }
     );
-    assert_eq!(view.wait_for_version(0, timeout).await.unwrap().version(), 0);
+    assert_eq!(
+        view.wait_for_version(0, timeout).await.unwrap().version(),
+        0
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -84,7 +112,10 @@ async fn a_dropped_view_stops_following() {
     let view = ClusterView::follow(meta);
     let _watch = watches.recv().await.unwrap();
     drop(view);
-    assert!(watches.recv().await.is_none(), "the last holder of meta is gone");
+    assert!(
+        watches.recv().await.is_none(),
+        "the last holder of meta is gone"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -96,12 +127,16 @@ async fn its_age_is_that_of_the_leaders_last_word_that_it_has_reached() {
     watch.send(at(5));
     view.wait_for_version(5, LONG).await.unwrap();
     tokio::time::advance(second).await;
-    assert_eq!(view.age(), second, "from the start: events alone say nothing of what is not in them");
+    assert_eq!(
+        view.age(),
+        second,
+        "from the start: events alone say nothing of what is not in them"
+    );
     view.expect(5, seam::now());
     assert_eq!(view.age(), Duration::ZERO);
 
-    // While the local catalog is behind, its age grows. Once it catches up, the age counts from the request to the
-    // leader.
+    // While the local catalog is behind, its age grows. Once it catches up, the age counts from the
+    // request to the leader.
     let asked = seam::now();
     tokio::time::advance(second).await;
     view.expect(6, asked);
@@ -109,7 +144,11 @@ async fn its_age_is_that_of_the_leaders_last_word_that_it_has_reached() {
     assert_eq!(view.age(), second);
     watch.send(next(6));
     view.wait_for_version(6, LONG).await.unwrap();
-    assert_eq!(view.age(), second, "it has the leader's answer of a second ago");
+    assert_eq!(
+        view.age(),
+        second,
+        "it has the leader's answer of a second ago"
+    );
     view.expect(7, seam::now());
     watch.send(next(7));
     view.wait_for_version(7, LONG).await.unwrap();
@@ -118,5 +157,9 @@ async fn its_age_is_that_of_the_leaders_last_word_that_it_has_reached() {
     // Simulate 30 seconds without contact to meta. The catalog's age must grow by that much.
     tokio::time::advance(30 * second).await;
     assert_eq!(view.age(), 30 * second);
-    assert_eq!(ClusterView::fixed(Catalog::default()).age(), Duration::ZERO, "a fixed one is what it is");
+    assert_eq!(
+        ClusterView::fixed(Catalog::default()).age(),
+        Duration::ZERO,
+        "a fixed one is what it is"
+    );
 }

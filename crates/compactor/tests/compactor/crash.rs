@@ -29,7 +29,10 @@ fn options() -> CompactorOptions {
     CompactorOptions {
         memory_bytes: 16 << 20,
         job_blocks: 2,
-        windows: vec![Duration::from_secs(100_000), Duration::from_secs(10_000_000)],
+        windows: vec![
+            Duration::from_secs(100_000),
+            Duration::from_secs(10_000_000),
+        ],
         ..Default::default()
     }
 }
@@ -43,7 +46,10 @@ async fn crash_at(step: u64, takes_effect: bool, deleting: bool) -> bool {
         let delete = v1::Delete {
             tenant: "default".into(),
             signal: v1::Signal::Logs.into(),
-            selector: Some(v1::Selector { service: "service-1".into(), ..Default::default() }),
+            selector: Some(v1::Selector {
+                service: "service-1".into(),
+                ..Default::default()
+            }),
             min_time: i64::MIN,
             max_time: i64::MAX,
             created_at: now,
@@ -67,7 +73,8 @@ async fn crash_at(step: u64, takes_effect: bool, deleting: bool) -> bool {
     let rebuilt = world.rebuilt().await;
     let found = world.rows(&rebuilt.catalog.blocks, &[]).await;
     if deleting {
-        // Blocks do not store open deletes, so rows that were not removed yet reappear, but only once.
+        // Blocks do not store open deletes, so rows that were not removed yet reappear, but only
+        // once.
         let once: std::collections::BTreeSet<&String> = all.iter().collect();
         let repeated = all.len() - once.len();
         assert!(
@@ -86,15 +93,34 @@ async fn crash_at(step: u64, takes_effect: bool, deleting: bool) -> bool {
     without_errors(restarted.run_once(now + 60 * HOUR).await);
     without_errors(restarted.run_once(now + 90 * HOUR).await);
     assert_eq!(world.seen().await, before, "{what}: restarted");
-    assert_eq!(world.unlisted().await.len(), 0, "{what}: {:?}", world.unlisted().await);
-    assert_eq!(world.store.paths().await.len(), world.catalog().block_count(), "{what}");
+    assert_eq!(
+        world.unlisted().await.len(),
+        0,
+        "{what}: {:?}",
+        world.unlisted().await
+    );
+    assert_eq!(
+        world.store.paths().await.len(),
+        world.catalog().block_count(),
+        "{what}"
+    );
     let rebuilt = world.rebuilt().await;
-    assert_eq!(world.rows(&rebuilt.catalog.blocks, &[]).await, before, "{what}: rebuilt at the end");
+    assert_eq!(
+        world.rows(&rebuilt.catalog.blocks, &[]).await,
+        before,
+        "{what}: rebuilt at the end"
+    );
     struck
 }
 
 fn crash_everywhere(takes_effect: bool, deleting: bool) {
-    let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
+    let runtime = || {
+        tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .start_paused(true)
+            .build()
+            .unwrap()
+    };
     let mut steps = 0;
     for step in 1.. {
         if !runtime().block_on(crash_at(step, takes_effect, deleting)) {

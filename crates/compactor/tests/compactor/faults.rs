@@ -15,8 +15,8 @@ use futures::{FutureExt, StreamExt, TryStreamExt};
 use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::{
-    CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore, PutMultipartOptions,
-    PutOptions, PutPayload, PutResult, Result,
+    CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore,
+    PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
 use parking_lot::Mutex;
 use tokio::sync::broadcast;
@@ -66,7 +66,11 @@ impl Faults {
             return Turn::Go;
         }
         self.dead.store(true, Ordering::SeqCst);
-        if self.takes_effect.load(Ordering::SeqCst) { Turn::Lose } else { Turn::Fail }
+        if self.takes_effect.load(Ordering::SeqCst) {
+            Turn::Lose
+        } else {
+            Turn::Fail
+        }
     }
 }
 
@@ -79,7 +83,11 @@ pub struct TestMeta {
 
 impl TestMeta {
     pub fn new(faults: Arc<Faults>) -> Arc<Self> {
-        Arc::new(TestMeta { state: Mutex::default(), events: broadcast::channel(100_000).0, faults })
+        Arc::new(TestMeta {
+            state: Mutex::default(),
+            events: broadcast::channel(100_000).0,
+            faults,
+        })
     }
 
     /// Applies a command and asserts that meta accepts it.
@@ -100,7 +108,10 @@ impl TestMeta {
         let applied = state.apply(&command);
         if let Some(change) = applied.change {
             let kind = Some(v1::event::Kind::Change(change));
-            let _ = self.events.send(v1::Event { version: applied.result.version, kind });
+            let _ = self.events.send(v1::Event {
+                version: applied.result.version,
+                kind,
+            });
         }
         applied.result
     }
@@ -108,7 +119,10 @@ impl TestMeta {
 
 #[async_trait]
 impl MetaClient for TestMeta {
-    async fn execute(&self, command: v1::Command) -> std::result::Result<v1::CommandResult, RpcError> {
+    async fn execute(
+        &self,
+        command: v1::Command,
+    ) -> std::result::Result<v1::CommandResult, RpcError> {
         let away = || RpcError::unavailable("meta is away");
         match self.faults.turn() {
             Turn::Go => Ok(self.apply(command)),
@@ -120,24 +134,30 @@ impl MetaClient for TestMeta {
         }
     }
 
-    async fn heartbeat(&self, _: u64, _: u64) -> std::result::Result<v1::HeartbeatResponse, RpcError> {
+    async fn heartbeat(
+        &self,
+        _: u64,
+        _: u64,
+    ) -> std::result::Result<v1::HeartbeatResponse, RpcError> {
         Err(RpcError::internal("not here"))
     }
 
     async fn watch(
         &self,
         _: u64,
-    ) -> std::result::Result<BoxStream<'static, std::result::Result<v1::Event, RpcError>>, RpcError> {
+    ) -> std::result::Result<BoxStream<'static, std::result::Result<v1::Event, RpcError>>, RpcError>
+    {
         let (snapshot, events) = {
             let state = self.state.lock();
             (state.catalog().snapshot(), self.events.subscribe())
         };
-        let first = v1::Event { version: snapshot.version, kind: Some(v1::event::Kind::Snapshot(snapshot)) };
-        let later =
-            stream::unfold(
-                events,
-                |mut events| async move { events.recv().await.ok().map(|event| (Ok(event), events)) },
-            );
+        let first = v1::Event {
+            version: snapshot.version,
+            kind: Some(v1::event::Kind::Snapshot(snapshot)),
+        };
+        let later = stream::unfold(events, |mut events| async move {
+            events.recv().await.ok().map(|event| (Ok(event), events))
+        });
         Ok(stream::iter([Ok(first)]).chain(later).boxed())
     }
 }
@@ -166,7 +186,10 @@ impl TestStore {
     /// Returns the paths of all objects in the store.
     pub async fn paths(&self) -> Vec<String> {
         let objects: Vec<ObjectMeta> = self.inner.list(None).try_collect().await.unwrap();
-        let mut paths: Vec<String> = objects.into_iter().map(|object| object.location.to_string()).collect();
+        let mut paths: Vec<String> = objects
+            .into_iter()
+            .map(|object| object.location.to_string())
+            .collect();
         paths.sort();
         paths
     }
@@ -179,12 +202,20 @@ impl fmt::Display for TestStore {
 }
 
 fn broken<T>() -> Result<T> {
-    Err(object_store::Error::Generic { store: "test", source: "the store is broken".into() })
+    Err(object_store::Error::Generic {
+        store: "test",
+        source: "the store is broken".into(),
+    })
 }
 
 #[async_trait]
 impl ObjectStore for TestStore {
-    async fn put_opts(&self, location: &Path, payload: PutPayload, opts: PutOptions) -> Result<PutResult> {
+    async fn put_opts(
+        &self,
+        location: &Path,
+        payload: PutPayload,
+        opts: PutOptions,
+    ) -> Result<PutResult> {
         match self.faults.turn() {
             Turn::Go => self.inner.put_opts(location, payload, opts).await,
             Turn::Fail => broken(),
@@ -195,7 +226,11 @@ impl ObjectStore for TestStore {
         }
     }
 
-    async fn put_multipart_opts(&self, _: &Path, _: PutMultipartOptions) -> Result<Box<dyn MultipartUpload>> {
+    async fn put_multipart_opts(
+        &self,
+        _: &Path,
+        _: PutMultipartOptions,
+    ) -> Result<Box<dyn MultipartUpload>> {
         broken()
     }
 
@@ -213,12 +248,20 @@ impl ObjectStore for TestStore {
         }
     }
 
-    fn delete_stream(&self, locations: BoxStream<'static, Result<Path>>) -> BoxStream<'static, Result<Path>> {
+    fn delete_stream(
+        &self,
+        locations: BoxStream<'static, Result<Path>>,
+    ) -> BoxStream<'static, Result<Path>> {
         match self.faults.turn() {
             Turn::Go => {
                 let locked = self.locked.lock().clone();
-                let refuse =
-                    move |path: Result<Path>| if path.as_ref().ok() == locked.as_ref() { broken() } else { path };
+                let refuse = move |path: Result<Path>| {
+                    if path.as_ref().ok() == locked.as_ref() {
+                        broken()
+                    } else {
+                        path
+                    }
+                };
                 self.inner.delete_stream(locations.map(refuse).boxed())
             }
             Turn::Fail => stream::once(async { broken() }).boxed(),
@@ -233,7 +276,10 @@ impl ObjectStore for TestStore {
         match self.faults.turn() {
             Turn::Go => {
                 let pause = *self.listing.lock();
-                self.inner.list(prefix).then(move |object| tokio::time::sleep(pause).map(|()| object)).boxed()
+                self.inner
+                    .list(prefix)
+                    .then(move |object| tokio::time::sleep(pause).map(|()| object))
+                    .boxed()
             }
             Turn::Fail | Turn::Lose => stream::once(async { broken() }).boxed(),
         }

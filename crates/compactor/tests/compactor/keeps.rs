@@ -15,7 +15,12 @@ use crate::support;
 use crate::world::{HOUR, World, without_errors};
 
 fn run<T>(future: impl Future<Output = T>) -> T {
-    tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap().block_on(future)
+    tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .start_paused(true)
+        .build()
+        .unwrap()
+        .block_on(future)
 }
 
 async fn random_world(rng: &mut StdRng) -> World {
@@ -25,7 +30,9 @@ async fn random_world(rng: &mut StdRng) -> World {
             let batches = support::batches(signal, rng);
             // A flush of positions without records has no block.
             if batches.iter().any(|(_, batch)| batch.rows() > 0) {
-                world.flush(signal, &batches, &support::small_options(rng)).await;
+                world
+                    .flush(signal, &batches, &support::small_options(rng))
+                    .await;
             }
         }
     }
@@ -110,7 +117,9 @@ fn rows_that_come_after_a_delete_stay() {
         let mut rng = StdRng::seed_from_u64(7);
         let mut world = World::new().await;
         let batches = support::batches(Signal::Logs, &mut rng);
-        world.flush(Signal::Logs, &batches, &Default::default()).await;
+        world
+            .flush(Signal::Logs, &batches, &Default::default())
+            .await;
         let of = |tenant: &str| v1::Delete {
             tenant: tenant.into(),
             signal: v1::Signal::from(Signal::Logs).into(),
@@ -123,11 +132,23 @@ fn rows_that_come_after_a_delete_stay() {
             world.delete(of(tenant)).await;
         }
         assert_eq!(world.seen().await, [""; 0]);
-        world.flush(Signal::Logs, &batches, &Default::default()).await;
+        world
+            .flush(Signal::Logs, &batches, &Default::default())
+            .await;
         assert_eq!(world.seen().await, all, "the same once more");
-        let compactor = world.compactor("n1", CompactorOptions { eager_blocks: 1, ..CompactorOptions::default() });
+        let compactor = world.compactor(
+            "n1",
+            CompactorOptions {
+                eager_blocks: 1,
+                ..CompactorOptions::default()
+            },
+        );
         let report = without_errors(compactor.run_once(seam::unix_nanos()).await);
-        assert_eq!((report.items_dropped, report.deletes_closed), (all.len() as u64, 3), "{report:?}");
+        assert_eq!(
+            (report.items_dropped, report.deletes_closed),
+            (all.len() as u64, 3),
+            "{report:?}"
+        );
         assert_eq!(world.seen().await, all);
     });
 }
@@ -162,28 +183,56 @@ fn retention_takes_blocks_and_streams() {
             let batches = support::batches(signal, &mut rng);
             world.flush(signal, &batches, &Default::default()).await;
         }
-        let of = |rows: &[String], signal: &str| rows.iter().filter(|row| row.starts_with(signal)).count();
+        let of = |rows: &[String], signal: &str| {
+            rows.iter().filter(|row| row.starts_with(signal)).count()
+        };
         let before = world.seen().await;
-        assert!(Signal::ALL.iter().all(|signal| of(&before, signal.as_str()) > 3));
+        assert!(
+            Signal::ALL
+                .iter()
+                .all(|signal| of(&before, signal.as_str()) > 3)
+        );
         // The rows have times in 2023, in 1970, and at the maximum timestamp.
         let years = |years: u64| Duration::from_secs(years * 366 * 24 * 3600);
         let retention = Retention {
-            default: SignalRetention { traces: Some(years(1)), logs: Some(years(100)), metrics: None },
+            default: SignalRetention {
+                traces: Some(years(1)),
+                logs: Some(years(100)),
+                metrics: None,
+            },
             tenants: Default::default(),
             streams: vec![StreamRetention {
                 tenant: None,
-                selector: v1::Selector { max_severity: 8, ..Default::default() },
+                selector: v1::Selector {
+                    max_severity: 8,
+                    ..Default::default()
+                },
                 keep: years(1),
             }],
         };
-        let compactor = world.compactor("n1", CompactorOptions { retention, ..Default::default() });
+        let compactor = world.compactor(
+            "n1",
+            CompactorOptions {
+                retention,
+                ..Default::default()
+            },
+        );
         without_errors(compactor.run_once(seam::unix_nanos()).await);
         let after = world.seen().await;
-        assert_eq!(of(&after, "metrics"), of(&before, "metrics"), "kept for ever");
+        assert_eq!(
+            of(&after, "metrics"),
+            of(&before, "metrics"),
+            "kept for ever"
+        );
         let end_of_time = |rows: &[String], signal: &str| {
-            rows.iter().filter(|row| row.starts_with(signal) && row.contains("9223372036854775806")).count()
+            rows.iter()
+                .filter(|row| row.starts_with(signal) && row.contains("9223372036854775806"))
+                .count()
         };
-        assert!(of(&after, "traces") <= end_of_time(&before, "traces"), "only rows from the future stay");
+        assert!(
+            of(&after, "traces") <= end_of_time(&before, "traces"),
+            "only rows from the future stay"
+        );
         assert!(of(&after, "logs") < of(&before, "logs") && of(&after, "logs") > 0);
         let again = without_errors(compactor.run_once(seam::unix_nanos()).await);
         assert_eq!(again.jobs, 0, "a rule is carried out once: {again:?}");
@@ -199,11 +248,16 @@ fn two_compactors_share_the_work() {
         for _ in 0..6 {
             for signal in Signal::ALL {
                 let batches = support::batches(signal, &mut rng);
-                world.flush(signal, &batches, &support::small_options(&mut rng)).await;
+                world
+                    .flush(signal, &batches, &support::small_options(&mut rng))
+                    .await;
             }
         }
         let before = world.seen().await;
-        let (a, b) = (world.compactor("n1", options(&mut rng)), world.compactor("n2", options(&mut rng)));
+        let (a, b) = (
+            world.compactor("n1", options(&mut rng)),
+            world.compactor("n2", options(&mut rng)),
+        );
         let now = seam::unix_nanos();
         let (one, two) = tokio::join!(a.run_once(now), b.run_once(now));
         without_errors(one);
@@ -211,7 +265,10 @@ fn two_compactors_share_the_work() {
         assert_eq!(world.seen().await, before);
         without_errors(a.run_once(now + 30 * HOUR).await);
         assert_eq!(world.seen().await, before);
-        assert_eq!(world.store.paths().await.len(), world.catalog().block_count());
+        assert_eq!(
+            world.store.paths().await.len(),
+            world.catalog().block_count()
+        );
     });
 }
 
@@ -222,15 +279,29 @@ fn a_lease_ends_with_its_holder() {
         let mut rng = StdRng::seed_from_u64(12);
         let mut world = World::new().await;
         let tenant = TenantId::default_tenant();
-        let batch = support::batches(Signal::Logs, &mut rng).into_iter().find(|(_, b)| b.rows() > 0).unwrap().1;
-        world.flush(Signal::Logs, &[(tenant, batch)], &Default::default()).await;
+        let batch = support::batches(Signal::Logs, &mut rng)
+            .into_iter()
+            .find(|(_, b)| b.rows() > 0)
+            .unwrap()
+            .1;
+        world
+            .flush(Signal::Logs, &[(tenant, batch)], &Default::default())
+            .await;
         let now = seam::unix_nanos();
-        let lease = bonghwa_compactor::plan(&world.catalog(), &CompactorOptions::default(), now)[0].lease.clone();
-        world.meta.accept(Kind::AcquireLease(v1::AcquireLease { name: lease.clone(), holder: node_id("n1") }));
+        let lease = bonghwa_compactor::plan(&world.catalog(), &CompactorOptions::default(), now)[0]
+            .lease
+            .clone();
+        world.meta.accept(Kind::AcquireLease(v1::AcquireLease {
+            name: lease.clone(),
+            holder: node_id("n1"),
+        }));
         let other = world.compactor("n2", CompactorOptions::default());
         let report = without_errors(other.run_once(now).await);
         assert!(report.skipped > 0 && world.catalog().blocks().any(|block| block.level == 0));
-        world.meta.accept(Kind::ReleaseLease(v1::ReleaseLease { name: lease, holder: node_id("n1") }));
+        world.meta.accept(Kind::ReleaseLease(v1::ReleaseLease {
+            name: lease,
+            holder: node_id("n1"),
+        }));
         without_errors(other.run_once(now).await);
         assert!(world.catalog().blocks().all(|block| block.level > 0));
     });
@@ -243,9 +314,15 @@ fn orphans_go() {
         let mut rng = StdRng::seed_from_u64(13);
         let mut world = World::new().await;
         let batches = support::batches(Signal::Logs, &mut rng);
-        let abandoned = world.upload(Signal::Logs, &batches, &Default::default()).await;
-        world.flush(Signal::Logs, &batches, &Default::default()).await;
-        let pending = world.upload(Signal::Logs, &batches, &Default::default()).await;
+        let abandoned = world
+            .upload(Signal::Logs, &batches, &Default::default())
+            .await;
+        world
+            .flush(Signal::Logs, &batches, &Default::default())
+            .await;
+        let pending = world
+            .upload(Signal::Logs, &batches, &Default::default())
+            .await;
         let before = world.seen().await;
         let rebuilt = world.rebuilt().await;
         assert!(rebuilt.orphans.len() <= 1, "{:?}", rebuilt.orphans);

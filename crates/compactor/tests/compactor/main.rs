@@ -1,5 +1,10 @@
 //! Integration tests of the compactor, with fault injection in the catalog and the object store.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::disallowed_methods)]
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::disallowed_methods
+)]
 
 mod admin;
 mod crash;

@@ -1,5 +1,6 @@
-//! Pairs the client span and the server span of each request between services: see [`bonghwa_wire::service_graph`].
-//! Spans that wait for their matching span are kept only in memory, and are lost when the process exits.
+//! Pairs the client span and the server span of each request between services: see
+//! [`bonghwa_wire::service_graph`]. Spans that wait for their matching span are kept only in
+//! memory, and are lost when the process exits.
 
 mod peers;
 #[cfg(test)]
@@ -31,13 +32,14 @@ pub struct ServiceGraphOptions {
     pub counting: CountingOptions,
     /// How long a client span waits for its matching server span, or the reverse.
     pub wait: Duration,
-    /// Maximum number of spans that wait for a matching span, per tenant on each distributor. Further spans are dropped
-    /// from the graph and counted.
+    /// Maximum number of spans that wait for a matching span, per tenant on each distributor.
+    /// Further spans are dropped from the graph and counted.
     pub max_items: usize,
-    /// Span attributes that name a called service which sends no spans itself, such as a database. The first of these
-    /// attributes that a span has is used.
+    /// Span attributes that name a called service which sends no spans itself, such as a database.
+    /// The first of these attributes that a span has is used.
     pub peer_attributes: Vec<String>,
-    /// How spans are forwarded to other distributors for pairing. `None` means that there are no others.
+    /// How spans are forwarded to other distributors for pairing. `None` means that there are no
+    /// others.
     pub peers: Option<GraphPeers>,
 }
 
@@ -53,8 +55,17 @@ pub(crate) struct ServiceGraph {
 impl ServiceGraph {
     pub fn new(options: ServiceGraphOptions) -> Self {
         let counting = Arc::new(Counting::new(options.counting.clone()));
-        let others = options.peers.clone().map(|peers| Others::new(peers, counting.clone()));
-        ServiceGraph { options, started: seam::now(), waiting: Mutex::default(), counting, others }
+        let others = options
+            .peers
+            .clone()
+            .map(|peers| Others::new(peers, counting.clone()));
+        ServiceGraph {
+            options,
+            started: seam::now(),
+            waiting: Mutex::default(),
+            counting,
+            others,
+        }
     }
 
     pub fn peer_attributes(&self) -> &[String] {
@@ -65,10 +76,14 @@ impl ServiceGraph {
         &self.counting
     }
 
-    /// Adds the spans of a write request. Forwards a span if its trace is assigned to another node. Returns the number
-    /// of requests between services that were not counted because the graph has too many edges.
+    /// Adds the spans of a write request. Forwards a span if its trace is assigned to another node.
+    /// Returns the number of requests between services that were not counted because the graph has
+    /// too many edges.
     pub fn take(&self, catalog: &Catalog, tenant: &TenantId, found: Found) -> u64 {
-        let Found { halves, mut settled } = found;
+        let Found {
+            halves,
+            mut settled,
+        } = found;
         let own = match &self.others {
             Some(others) => others.share(catalog, tenant, halves, &mut settled),
             None => halves,
@@ -81,17 +96,29 @@ impl ServiceGraph {
         let now = self.started.elapsed();
         let mut tenants = self.waiting.lock();
         let all: usize = tenants.values().map(Waiting::len).sum();
-        let room = self.options.max_items.saturating_mul(FULL_TENANTS).saturating_sub(all);
-        let own = tenants.entry(tenant.clone()).or_insert_with(|| Waiting::new(self.options.wait));
+        let room = self
+            .options
+            .max_items
+            .saturating_mul(FULL_TENANTS)
+            .saturating_sub(all);
+        let own = tenants
+            .entry(tenant.clone())
+            .or_insert_with(|| Waiting::new(self.options.wait));
         let most = self.options.max_items.min(own.len().saturating_add(room));
         own.expire(now, &mut settled);
-        halves.into_iter().for_each(|half| own.take(half, now, most, &mut settled));
+        halves
+            .into_iter()
+            .for_each(|half| own.take(half, now, most, &mut settled));
         drop(tenants);
-        if settled.is_empty() { 0 } else { self.counting.add(tenant, settled) }
+        if settled.is_empty() {
+            0
+        } else {
+            self.counting.add(tenant, settled)
+        }
     }
 
-    /// Removes spans that have waited too long for their matching span. Returns, per tenant, the number of requests
-    /// that were not counted because the graph has too many edges.
+    /// Removes spans that have waited too long for their matching span. Returns, per tenant, the
+    /// number of requests that were not counted because the graph has too many edges.
     pub fn expire(&self) -> Vec<(TenantId, u64)> {
         let now = self.started.elapsed();
         let mut tenants = self.waiting.lock();
@@ -105,8 +132,12 @@ impl ServiceGraph {
         let waiting: usize = tenants.values().map(Waiting::len).sum();
         drop(tenants);
         metrics::GRAPH_WAITING.set(i64::try_from(waiting).unwrap_or(i64::MAX));
-        let counted = settled.into_iter().filter(|(_, settled)| !settled.is_empty());
-        counted.map(|(tenant, settled)| (tenant.clone(), self.counting.add(&tenant, settled))).collect()
+        let counted = settled
+            .into_iter()
+            .filter(|(_, settled)| !settled.is_empty());
+        counted
+            .map(|(tenant, settled)| (tenant.clone(), self.counting.add(&tenant, settled)))
+            .collect()
     }
 }
 
@@ -118,8 +149,13 @@ impl GraphClient for Receiver {
                 "metrics.service_graph.enabled is false here: set it alike on all distributors",
             ));
         };
-        let tenant = TenantId::new(&request.tenant).map_err(|error| RpcError::invalid(error.to_string()))?;
-        let halves = request.halves.iter().map(peers::read).collect::<Result<_, _>>()?;
+        let tenant =
+            TenantId::new(&request.tenant).map_err(|error| RpcError::invalid(error.to_string()))?;
+        let halves = request
+            .halves
+            .iter()
+            .map(peers::read)
+            .collect::<Result<_, _>>()?;
         let passed_over = graph.pair(&tenant, halves, Settled::default());
         self.passed_over_requests(&tenant, passed_over);
         Ok(())

@@ -1,9 +1,10 @@
-//! Assigns each trace to a distributor, and forwards its spans there. That distributor pairs client spans with server
-//! spans. Spans that cannot be sent in time are counted as dropped.
+//! Assigns each trace to a distributor, and forwards its spans there. That distributor pairs client
+//! spans with server spans. Spans that cannot be sent in time are counted as dropped.
 //!
-//! After the ack, rendezvous hashing of the trace id picks an active distributor. So pairing needs no shared state, and
-//! never delays an ack. Some requests stay unpaired while distributors join or leave. A distributor that stops loses
-//! the spans that wait on it. This affects only counters, never stored spans.
+//! After the ack, rendezvous hashing of the trace id picks an active distributor. So pairing needs
+//! no shared state, and never delays an ack. Some requests stay unpaired while distributors join or
+//! leave. A distributor that stops loses the spans that wait on it. This affects only counters,
+//! never stored spans.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
@@ -41,7 +42,9 @@ type Connect = dyn Fn(&str) -> Result<Arc<dyn GraphClient>, RpcError> + Send + S
 
 impl fmt::Debug for GraphPeers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("GraphPeers").field("node", &self.node).finish_non_exhaustive()
+        f.debug_struct("GraphPeers")
+            .field("node", &self.node)
+            .finish_non_exhaustive()
     }
 }
 
@@ -63,11 +66,21 @@ struct Link {
 
 impl Others {
     pub fn new(peers: GraphPeers, counting: Arc<Counting<Counts>>) -> Self {
-        Others { peers, counting, links: Mutex::default() }
+        Others {
+            peers,
+            counting,
+            links: Mutex::default(),
+        }
     }
 
     /// Forwards spans to the nodes that own their traces. Returns the spans that this node owns.
-    pub fn share(&self, catalog: &Catalog, tenant: &TenantId, halves: Vec<Half>, settled: &mut Settled) -> Vec<Half> {
+    pub fn share(
+        &self,
+        catalog: &Catalog,
+        tenant: &TenantId,
+        halves: Vec<Half>,
+        settled: &mut Settled,
+    ) -> Vec<Half> {
         let nodes: Vec<u64> = catalog.active_nodes(ROLE).map(|node| node.id).collect();
         if halves.is_empty() || nodes.is_empty() || nodes == [self.peers.node] {
             return halves;
@@ -80,7 +93,9 @@ impl Others {
             }
         }
         for (node, mut halves) in others {
-            let Some(node) = catalog.node(node) else { continue };
+            let Some(node) = catalog.node(node) else {
+                continue;
+            };
             while !halves.is_empty() {
                 let rest = halves.split_off(halves.len().min(TOGETHER));
                 let parcel = (tenant.clone(), std::mem::replace(&mut halves, rest));
@@ -92,21 +107,39 @@ impl Others {
 
     fn send(&self, catalog: &Catalog, node: &v1::Node, parcel: Parcel, settled: &mut Settled) {
         let mut links = self.links.lock();
-        let known = links.get(&node.id).filter(|link| link.address == node.address).map(|link| link.queue.clone());
+        let known = links
+            .get(&node.id)
+            .filter(|link| link.address == node.address)
+            .map(|link| link.queue.clone());
         let queue = known.unwrap_or_else(|| {
             // Drop the links to departed nodes whenever a new node appears.
             links.retain(|id, _| catalog.node(*id).is_some());
             let (queue, parcels) = mpsc::channel(QUEUE);
             let client = (self.peers.connect)(&node.address);
-            seam::spawn(run(node.address.clone(), client, parcels, self.counting.clone())).detach();
-            links.insert(node.id, Link { address: node.address.clone(), queue: queue.clone() });
+            seam::spawn(run(
+                node.address.clone(),
+                client,
+                parcels,
+                self.counting.clone(),
+            ))
+            .detach();
+            links.insert(
+                node.id,
+                Link {
+                    address: node.address.clone(),
+                    queue: queue.clone(),
+                },
+            );
             queue
         });
         drop(links);
         let spans = parcel.1.len() as i64;
         match queue.try_send(parcel) {
             Ok(()) => metrics::GRAPH_QUEUED.add(spans),
-            Err(mpsc::error::TrySendError::Full((_, halves)) | mpsc::error::TrySendError::Closed((_, halves))) => {
+            Err(
+                mpsc::error::TrySendError::Full((_, halves))
+                | mpsc::error::TrySendError::Closed((_, halves)),
+            ) => {
                 halves.iter().for_each(|half| settled.dropped(half));
             }
         }
@@ -128,8 +161,10 @@ async fn run(
             tenants.entry(tenant).or_default().extend(halves);
         }
         for (tenant, halves) in tenants {
-            let request =
-                v1::PairRequest { tenant: tenant.as_str().into(), halves: halves.iter().map(written).collect() };
+            let request = v1::PairRequest {
+                tenant: tenant.as_str().into(),
+                halves: halves.iter().map(written).collect(),
+            };
             let sent = match &client {
                 Ok(client) => client.pair(request).await,
                 Err(error) => Err(error.clone()),
@@ -170,13 +205,18 @@ fn written(half: &Half) -> v1::GraphHalf {
 /// Decodes a span from another distributor.
 pub(super) fn read(half: &v1::GraphHalf) -> Result<Half, RpcError> {
     fn id<const N: usize>(bytes: &Bytes) -> Result<[u8; N], RpcError> {
-        let wrong = |_| RpcError::invalid(format!("an id has {} bytes: it must have {N}", bytes.len()));
+        let wrong =
+            |_| RpcError::invalid(format!("an id has {} bytes: it must have {N}", bytes.len()));
         bytes.as_ref().try_into().map_err(wrong)
     }
     let side = match half.side() {
         v1::GraphSide::Client => Side::Client,
         v1::GraphSide::Server => Side::Server,
-        v1::GraphSide::Unspecified => return Err(RpcError::invalid("a span is of neither side of its request")),
+        v1::GraphSide::Unspecified => {
+            return Err(RpcError::invalid(
+                "a span is of neither side of its request",
+            ));
+        }
     };
     Ok(Half {
         trace_id: id(&half.trace_id)?,
@@ -188,6 +228,8 @@ pub(super) fn read(half: &v1::GraphHalf) -> Result<Half, RpcError> {
         nanos: half.nanos,
         time: half.time,
         service: service_graph::name(&half.service),
-        peer: Some(half.peer.as_str()).filter(|peer| !peer.is_empty()).map(service_graph::name),
+        peer: Some(half.peer.as_str())
+            .filter(|peer| !peer.is_empty())
+            .map(service_graph::name),
     })
 }

@@ -9,16 +9,28 @@ use super::*;
 
 const WAIT: Duration = Duration::from_secs(10);
 
-/// A fake network endpoint that passes calls to a distributor's graph. The graph is set after it is created.
+/// A fake network endpoint that passes calls to a distributor's graph. The graph is set after it is
+/// created.
 #[derive(Default)]
 struct Door(OnceLock<Arc<ServiceGraph>>);
 
 #[async_trait]
 impl GraphClient for Door {
     async fn pair(&self, request: v1::PairRequest) -> Result<(), RpcError> {
-        let graph = self.0.get().ok_or_else(|| RpcError::unavailable("nobody is there"))?;
-        let halves = request.halves.iter().map(peers::read).collect::<Result<_, _>>()?;
-        graph.pair(&TenantId::new(&request.tenant).unwrap(), halves, Settled::default());
+        let graph = self
+            .0
+            .get()
+            .ok_or_else(|| RpcError::unavailable("nobody is there"))?;
+        let halves = request
+            .halves
+            .iter()
+            .map(peers::read)
+            .collect::<Result<_, _>>()?;
+        graph.pair(
+            &TenantId::new(&request.tenant).unwrap(),
+            halves,
+            Settled::default(),
+        );
         Ok(())
     }
 }
@@ -33,8 +45,17 @@ fn graph(node: u64, max_items: usize, door: &Arc<Door>) -> ServiceGraph {
     };
     let door = door.clone();
     let connect = move |_: &str| -> Result<Arc<dyn GraphClient>, RpcError> { Ok(door.clone()) };
-    let peers = Some(GraphPeers { node, connect: Arc::new(connect) });
-    ServiceGraph::new(ServiceGraphOptions { counting, wait: WAIT, max_items, peer_attributes: vec![], peers })
+    let peers = Some(GraphPeers {
+        node,
+        connect: Arc::new(connect),
+    });
+    ServiceGraph::new(ServiceGraphOptions {
+        counting,
+        wait: WAIT,
+        max_items,
+        peer_attributes: vec![],
+        peers,
+    })
 }
 
 fn catalog(nodes: &[u64]) -> Catalog {
@@ -44,7 +65,11 @@ fn catalog(nodes: &[u64]) -> Catalog {
         roles: vec!["distributor".into()],
         ..Default::default()
     };
-    Catalog::from_snapshot(&v1::Snapshot { version: 1, nodes: nodes.iter().map(node).collect(), ..Default::default() })
+    Catalog::from_snapshot(&v1::Snapshot {
+        version: 1,
+        nodes: nodes.iter().map(node).collect(),
+        ..Default::default()
+    })
 }
 
 /// Builds the client or server spans of `requests` requests, all in different traces.
@@ -61,16 +86,24 @@ fn sides(side: Side, requests: u8) -> Found {
         service: name(if side == Side::Client { "shop" } else { "bank" }),
         peer: None,
     };
-    Found { halves: (1..=requests).map(half).collect(), settled: Settled::default() }
+    Found {
+        halves: (1..=requests).map(half).collect(),
+        settled: Settled::default(),
+    }
 }
 
 /// Returns the sum of all current samples of `metric` in a graph.
 fn counted(graph: &ServiceGraph, metric: &str) -> f64 {
     let mut sum = 0.0;
     for samples in graph.counting().samples(60_000_000_000) {
-        let Batch::Metrics(rows) = samples.batch else { panic!("no metrics") };
+        let Batch::Metrics(rows) = samples.batch else {
+            panic!("no metrics")
+        };
         let at = |row: &usize| rows.metrics[rows.metric[*row] as usize].name == metric;
-        sum += (0..rows.rows()).filter(at).map(|row| f64::from_bits(rows.value[row])).sum::<f64>();
+        sum += (0..rows.rows())
+            .filter(at)
+            .map(|row| f64::from_bits(rows.value[row]))
+            .sum::<f64>();
     }
     sum
 }
@@ -78,26 +111,45 @@ fn counted(graph: &ServiceGraph, metric: &str) -> f64 {
 /// Yields to other tasks until the sum of `metric` over all graphs equals `expected`.
 async fn until(graphs: &[&ServiceGraph], metric: &str, expected: f64) {
     for _ in 0..1_000 {
-        if graphs.iter().map(|graph| counted(graph, metric)).sum::<f64>() == expected {
+        if graphs
+            .iter()
+            .map(|graph| counted(graph, metric))
+            .sum::<f64>()
+            == expected
+        {
             return;
         }
         tokio::task::yield_now().await;
     }
-    panic!("{metric}: {:?}", graphs.iter().map(|graph| counted(graph, metric)).collect::<Vec<_>>());
+    panic!(
+        "{metric}: {:?}",
+        graphs
+            .iter()
+            .map(|graph| counted(graph, metric))
+            .collect::<Vec<_>>()
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn both_sides_of_a_request_meet_at_one_distributor() {
     let (tenant, catalog) = (TenantId::default_tenant(), catalog(&[1, 2]));
     let doors: [Arc<Door>; 2] = Default::default();
-    let [one, two] = [Arc::new(graph(1, 100, &doors[1])), Arc::new(graph(2, 100, &doors[0]))];
+    let [one, two] = [
+        Arc::new(graph(1, 100, &doors[1])),
+        Arc::new(graph(2, 100, &doors[0])),
+    ];
     for (door, graph) in doors.iter().zip([&one, &two]) {
         assert!(door.0.set(graph.clone()).is_ok());
     }
     one.take(&catalog, &tenant, sides(Side::Client, 40));
     two.take(&catalog, &tenant, sides(Side::Server, 40));
     until(&[&one, &two], REQUESTS, 40.0).await;
-    assert!([&one, &two].iter().all(|graph| counted(graph, REQUESTS) > 5.0), "one of both did the work");
+    assert!(
+        [&one, &two]
+            .iter()
+            .all(|graph| counted(graph, REQUESTS) > 5.0),
+        "one of both did the work"
+    );
     tokio::time::advance(2 * WAIT).await;
     for graph in [one, two] {
         graph.expire();
@@ -133,8 +185,19 @@ async fn what_waits_is_bounded_for_a_tenant_and_for_all() {
         graph.take(&catalog, &tenant, sides(Side::Client, 10));
     }
     let waiting = 8 * FULL_TENANTS;
-    assert_eq!(graph.waiting.lock().values().map(Waiting::len).sum::<usize>(), waiting);
-    assert_eq!(counted(&graph, DROPPED), (20 * FULL_TENANTS - waiting) as f64);
+    assert_eq!(
+        graph
+            .waiting
+            .lock()
+            .values()
+            .map(Waiting::len)
+            .sum::<usize>(),
+        waiting
+    );
+    assert_eq!(
+        counted(&graph, DROPPED),
+        (20 * FULL_TENANTS - waiting) as f64
+    );
     tokio::time::advance(WAIT).await;
     graph.expire();
     assert_eq!(counted(&graph, UNPAIRED), waiting as f64);
@@ -153,12 +216,24 @@ fn nothing_is_believed_of_a_message() {
     };
     assert_eq!(peers::read(&half).unwrap().peer, None);
     for wrong in [
-        v1::GraphHalf { trace_id: vec![1; 8].into(), ..half.clone() },
-        v1::GraphHalf { request: vec![].into(), ..half.clone() },
-        v1::GraphHalf { side: 7, ..half.clone() },
+        v1::GraphHalf {
+            trace_id: vec![1; 8].into(),
+            ..half.clone()
+        },
+        v1::GraphHalf {
+            request: vec![].into(),
+            ..half.clone()
+        },
+        v1::GraphHalf {
+            side: 7,
+            ..half.clone()
+        },
     ] {
         peers::read(&wrong).unwrap_err();
     }
-    let long = v1::GraphHalf { service: "x".repeat(100_000), ..half };
+    let long = v1::GraphHalf {
+        service: "x".repeat(100_000),
+        ..half
+    };
     assert!(peers::read(&long).unwrap().service.len() < 1_000);
 }

@@ -1,15 +1,29 @@
 use super::*;
 
 fn render(template: &str) -> Result<String, Error> {
-    let labels = [("a", "old"), ("a", "/x Y/"), ("n", "7"), ("json", r#"{"list":[{"k":1},{"k":"b"}],"nil":null}"#)];
-    LineTemplate::parse(template)?.render("the line", 1_700_000_000_012_345_678, 1_700_000_000_012_347_178, &labels)
+    let labels = [
+        ("a", "old"),
+        ("a", "/x Y/"),
+        ("n", "7"),
+        ("json", r#"{"list":[{"k":1},{"k":"b"}],"nil":null}"#),
+    ];
+    LineTemplate::parse(template)?.render(
+        "the line",
+        1_700_000_000_012_345_678,
+        1_700_000_000_012_347_178,
+        &labels,
+    )
 }
 
 /// Checks lines of the form `pipeline => [result]`.
 fn check(cases: &str) {
     for case in cases.lines() {
         let (pipeline, expected) = case.split_once(" => ").unwrap();
-        assert_eq!(render(&format!("[{{{{ {pipeline} }}}}]")).as_deref(), Ok(expected), "{pipeline}");
+        assert_eq!(
+            render(&format!("[{{{{ {pipeline} }}}}]")).as_deref(),
+            Ok(expected),
+            "{pipeline}"
+        );
     }
 }
 
@@ -75,19 +89,39 @@ fn plain_templates_skip_the_interpreter() {
     assert_eq!(render(plain).as_deref(), Ok("/x Y/: the line"));
     assert_eq!(render(plain), render(&[plain, "{{ `` }}"].concat()));
     assert_eq!(render("").as_deref(), Ok(""));
-    assert!(LineTemplate::parse(plain).unwrap().render(&"x".repeat(run::MAX_BYTES), 0, 0, &[]).is_err());
+    assert!(
+        LineTemplate::parse(plain)
+            .unwrap()
+            .render(&"x".repeat(run::MAX_BYTES), 0, 0, &[])
+            .is_err()
+    );
 }
 
 #[test]
 fn a_template_knows_its_inputs() {
     let parse = |text| LineTemplate::parse(text).unwrap();
-    let reads = |template: &LineTemplate| [template.reads_line(), template.reads_time(), template.reads_clock()];
-    let template = parse("{{ with $v := fromJson .b }}{{ $v.c }}{{ $.a }}{{ else }}{{ now.Unix }}{{ end }}");
+    let reads = |template: &LineTemplate| {
+        [
+            template.reads_line(),
+            template.reads_time(),
+            template.reads_clock(),
+        ]
+    };
+    let template =
+        parse("{{ with $v := fromJson .b }}{{ $v.c }}{{ $.a }}{{ else }}{{ now.Unix }}{{ end }}");
     let _: &(dyn Send + Sync) = &template;
     assert_eq!(template.labels().unwrap(), ["a", "b"]);
     assert_eq!(reads(&template), [false, false, true]);
-    assert_eq!(reads(&parse("{{ print __line__ __timestamp__ }}")), [true, true, false]);
-    for text in ["{{ . }}", "{{ index $ .a }}", "{{ $v := . }}{{ $v.a }}", "{{ template `t` . }}"] {
+    assert_eq!(
+        reads(&parse("{{ print __line__ __timestamp__ }}")),
+        [true, true, false]
+    );
+    for text in [
+        "{{ . }}",
+        "{{ index $ .a }}",
+        "{{ $v := . }}{{ $v.a }}",
+        "{{ template `t` . }}",
+    ] {
         assert_eq!(parse(text).labels(), None, "{text}");
     }
 }
@@ -106,8 +140,14 @@ fn errors_and_the_budget() {
         ("{{ repeat 9223372036854775807 .a }}", "print less"),
         ("{{ alignRight 9223372036854775807 .a }}", "print less"),
         (r#"{{ repeat 999999 "\n" | indent 999999 }}"#, "print less"),
-        ("{{ $a := repeat 999999 `a` }}{{ replace `` $a $a }}", "print less"),
-        ("{{ $a := repeat 999999 `a` }}{{ range 9999 }}{{ if lt $a $a }}{{ end }}{{ end }}", "did not end"),
+        (
+            "{{ $a := repeat 999999 `a` }}{{ replace `` $a $a }}",
+            "print less",
+        ),
+        (
+            "{{ $a := repeat 999999 `a` }}{{ range 9999 }}{{ if lt $a $a }}{{ end }}{{ end }}",
+            "did not end",
+        ),
         ("{{ repeat 999999 `a` | count `a` }}", "did not end"),
     ] {
         let error = render(template).unwrap_err().to_string();

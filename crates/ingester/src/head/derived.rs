@@ -1,5 +1,6 @@
-//! Data derived from a leader's entries on demand: a summary of each tenant's rows and a series index. Both are cached
-//! and updated incrementally, so a query pays only for new entries and for the data that it selects.
+//! Data derived from a leader's entries on demand: a summary of each tenant's rows and a series
+//! index. Both are cached and updated incrementally, so a query pays only for new entries and for
+//! the data that it selects.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -65,7 +66,10 @@ impl Derived {
     /// Drops the cached summaries and indexes after the head was emptied.
     pub(super) fn begin(&mut self, epoch: u64) {
         if self.epoch < epoch {
-            *self = Derived { epoch, tenants: HashMap::new() };
+            *self = Derived {
+                epoch,
+                tenants: HashMap::new(),
+            };
         }
     }
 
@@ -77,32 +81,56 @@ impl Derived {
 
 impl Head {
     /// Returns a summary of the tenant's rows after a watermark.
-    pub(crate) fn describe(&self, tenant: &TenantId, watermark: u64) -> Result<v1::DescribeTailResponse, TailError> {
+    pub(crate) fn describe(
+        &self,
+        tenant: &TenantId,
+        watermark: u64,
+    ) -> Result<v1::DescribeTailResponse, TailError> {
         let derived = self.derived(tenant);
         let mut described = derived.described.lock();
         if described.after != watermark {
-            *described = Described { after: watermark, through: watermark, describer: Describer::default() };
+            *described = Described {
+                after: watermark,
+                through: watermark,
+                describer: Describer::default(),
+            };
         }
         let kept = self.beyond(tenant, derived.epoch, described.through)?;
         if watermark < kept.after {
             return Err(TailError::Stale);
         }
-        kept.pieces.iter().for_each(|(_, piece)| described.describer.add_piece(piece));
+        kept.pieces
+            .iter()
+            .for_each(|(_, piece)| described.describer.add_piece(piece));
         described.through = described.through.max(kept.through);
         let through = described.through;
-        let rows = (described.describer.items() > 0).then(|| described.describer.clone().finish(tenant));
+        let rows =
+            (described.describer.items() > 0).then(|| described.describer.clone().finish(tenant));
         Ok(v1::DescribeTailResponse { through, rows })
     }
 
-    /// Summarizes the tenant's rows after the position of a live tail. The summary that queries share stays as it is.
-    pub(crate) fn describe_new(&self, tenant: &TenantId, position: u64) -> Result<v1::DescribeTailResponse, TailError> {
-        let (kept, mut describer) = (self.beyond(tenant, self.derived(tenant).epoch, position)?, Describer::default());
+    /// Summarizes the tenant's rows after the position of a live tail. The summary that queries
+    /// share stays as it is.
+    pub(crate) fn describe_new(
+        &self,
+        tenant: &TenantId,
+        position: u64,
+    ) -> Result<v1::DescribeTailResponse, TailError> {
+        let (kept, mut describer) = (
+            self.beyond(tenant, self.derived(tenant).epoch, position)?,
+            Describer::default(),
+        );
         if position < kept.after {
             return Err(TailError::Stale);
         }
-        kept.pieces.iter().for_each(|(_, piece)| describer.add_piece(piece));
+        kept.pieces
+            .iter()
+            .for_each(|(_, piece)| describer.add_piece(piece));
         let rows = (describer.items() > 0).then(|| describer.finish(tenant));
-        Ok(v1::DescribeTailResponse { through: kept.through.max(position), rows })
+        Ok(v1::DescribeTailResponse {
+            through: kept.through.max(position),
+            rows,
+        })
     }
 
     /// Reads the tenant's requested series from the series index.
@@ -114,7 +142,11 @@ impl Head {
         let derived = self.derived(tenant);
         let (after, through) = request.positions;
         let mut indexed = derived.series.read();
-        if indexed.index.as_ref().is_none_or(|index| index.through() < through) {
+        if indexed
+            .index
+            .as_ref()
+            .is_none_or(|index| index.through() < through)
+        {
             drop(indexed);
             self.index(tenant, &derived)?;
             indexed = derived.series.read();
@@ -122,7 +154,8 @@ impl Head {
         match &indexed.index {
             Some(index) if index.through() < through => Err(TailError::NotLoaded.into()),
             Some(index) if index.after() <= after => Ok(index.read(request)?),
-            // The flushed entries have left memory in the meantime, so the caller must retry with a newer catalog.
+            // The flushed entries have left memory in the meantime, so the caller must retry with a
+            // newer catalog.
             _ => Err(TailError::Stale.into()),
         }
     }
@@ -145,15 +178,22 @@ impl Head {
         Ok(())
     }
 
-    /// Removes the entries up to a log position from the cached summaries and indexes. If a query is reading one of
-    /// them, the next call cleans it up.
+    /// Removes the entries up to a log position from the cached summaries and indexes. If a query
+    /// is reading one of them, the next call cleans it up.
     pub(super) fn forget_derived(&self, through: u64) {
         let all = self.derived.lock().all();
         for derived in all {
-            let Some(mut indexed) = derived.series.try_write() else { continue };
+            let Some(mut indexed) = derived.series.try_write() else {
+                continue;
+            };
             // If removing the old entries fails, drop the index. The next query rebuilds it.
-            let index = indexed.index.take().and_then(|mut index| index.forget(through).ok().map(|()| index));
-            indexed.reserved = index.as_ref().map(|index| self.memory.reserve(index.bytes()));
+            let index = indexed
+                .index
+                .take()
+                .and_then(|mut index| index.forget(through).ok().map(|()| index));
+            indexed.reserved = index
+                .as_ref()
+                .map(|index| self.memory.reserve(index.bytes()));
             indexed.index = index;
         }
     }
@@ -164,8 +204,16 @@ impl Head {
         derived.begin(epoch);
         let new = || {
             let series = RwLock::default();
-            Arc::new(OfTenant { epoch, described: Mutex::default(), series })
+            Arc::new(OfTenant {
+                epoch,
+                described: Mutex::default(),
+                series,
+            })
         };
-        derived.tenants.entry(tenant.clone()).or_insert_with(new).clone()
+        derived
+            .tenants
+            .entry(tenant.clone())
+            .or_insert_with(new)
+            .clone()
     }
 }

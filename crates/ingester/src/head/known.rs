@@ -1,5 +1,5 @@
-//! A leader stores the labels of a series only once between flushes. After a flush, the next batch of the series stores
-//! them again.
+//! A leader stores the labels of a series only once between flushes. After a flush, the next batch
+//! of the series stores them again.
 
 use std::collections::HashMap;
 
@@ -11,7 +11,8 @@ use bonghwa_model::thin::Piece;
 use super::{Head, Rows};
 use crate::memory::Reservation;
 
-/// A batch in the head, and its tenant. The batch either has its own labels or reuses those of an earlier batch.
+/// A batch in the head, and its tenant. The batch either has its own labels or reuses those of an
+/// earlier batch.
 pub(crate) type Kept = (TenantId, Piece);
 
 /// Identifies the consecutive log entries that may reuse each other's series labels.
@@ -22,7 +23,8 @@ pub(super) struct Generation {
     pub since: u64,
 }
 
-/// Remembers which series of each tenant already have labels in the head, so that new entries can reuse them.
+/// Remembers which series of each tenant already have labels in the head, so that new entries can
+/// reuse them.
 #[derive(Default)]
 pub(super) struct Known {
     generation: Option<Generation>,
@@ -31,11 +33,15 @@ pub(super) struct Known {
 }
 
 impl Head {
-    /// Removes the labels that the head already stores from an entry's batches. Call it for entries in log order.
+    /// Removes the labels that the head already stores from an entry's batches. Call it for entries
+    /// in log order.
     pub(super) fn thin(&self, generation: Generation, rows: &[Rows]) -> Vec<Kept> {
         let mut known = self.known.lock();
         if known.generation != Some(generation) {
-            *known = Known { generation: Some(generation), ..Default::default() };
+            *known = Known {
+                generation: Some(generation),
+                ..Default::default()
+            };
         }
         let mut kept = Vec::with_capacity(rows.len());
         for (tenant, batch) in rows {

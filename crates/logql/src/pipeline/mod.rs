@@ -16,7 +16,8 @@ use crate::{Category, Line, LineFilter, Wanted};
 pub use needs::Pushdown;
 pub(crate) use parser::Parser;
 
-static COLOURS: LazyLock<Option<Regex>> = LazyLock::new(|| Regex::new("(?:\x1b\\[|\u{9b})[0-?]*[ -/]*[@-~]").ok());
+static COLOURS: LazyLock<Option<Regex>> =
+    LazyLock::new(|| Regex::new("(?:\x1b\\[|\u{9b})[0-?]*[ -/]*[@-~]").ok());
 
 /// The stages that follow a stream selector.
 #[derive(Clone, Default)]
@@ -46,14 +47,18 @@ impl Pipeline {
     /// Returns the pipeline `| json` for a line that looks like JSON, and otherwise `| logfmt`.
     pub fn parser_for(text: &str) -> &'static Pipeline {
         static PARSERS: LazyLock<[Pipeline; 2]> = LazyLock::new(|| {
-            let logfmt = Parser::Logfmt { strict: false, keep_empty: false, keys: Vec::new() };
+            let logfmt = Parser::Logfmt {
+                strict: false,
+                keep_empty: false,
+                keys: Vec::new(),
+            };
             [logfmt, Parser::Json].map(|parser| Pipeline(vec![Stage::Parse(parser)]))
         });
         &PARSERS[usize::from(text.trim_start().starts_with('{'))]
     }
 
-    /// Runs all stages, and returns whether the line passes. `now` is the current time for templates, in Unix
-    /// nanoseconds.
+    /// Runs all stages, and returns whether the line passes. `now` is the current time for
+    /// templates, in Unix nanoseconds.
     pub fn run(&self, line: &mut Line, wanted: &Wanted, now: i64) -> bool {
         self.0.iter().all(|stage| stage.run(line, wanted, now))
     }
@@ -61,8 +66,9 @@ impl Pipeline {
 
 impl Stage {
     fn run(&self, line: &mut Line, wanted: &Wanted, now: i64) -> bool {
-        let listed =
-            |list: &[Matcher], name: &str, value: &str| list.iter().any(|m| m.name == name && m.matches(value));
+        let listed = |list: &[Matcher], name: &str, value: &str| {
+            list.iter().any(|m| m.name == name && m.matches(value))
+        };
         match self {
             Stage::Line(filter) => return filter.matches(&line.text),
             Stage::Label(filter) => return filter.matches(&mut line.labels),
@@ -73,10 +79,16 @@ impl Stage {
                 }
             }
             Stage::LabelFormat(assignments) => assign(assignments, line, now),
-            Stage::Decolorize => COLOURS.iter().for_each(|codes| line.text = codes.replace_all(&line.text, "").into()),
-            Stage::Drop(list) => line.labels.retain(|name, value, _| !listed(list, name, value)),
+            Stage::Decolorize => COLOURS
+                .iter()
+                .for_each(|codes| line.text = codes.replace_all(&line.text, "").into()),
+            Stage::Drop(list) => line
+                .labels
+                .retain(|name, value, _| !listed(list, name, value)),
             Stage::Keep(list) => {
-                line.labels.retain(|name, value, _| matches!(name, ERROR | ERROR_DETAILS) || listed(list, name, value));
+                line.labels.retain(|name, value, _| {
+                    matches!(name, ERROR | ERROR_DETAILS) || listed(list, name, value)
+                });
             }
             Stage::Unwrap(name, _) if line.labels.get(name).is_empty() => return false,
             Stage::Unwrap(name, unit) => match unit.read(line.labels.get(name)) {
@@ -107,5 +119,7 @@ fn assign(assignments: &[(String, NewValue)], line: &mut Line, now: i64) {
 fn render(template: &LineTemplate, line: &mut Line, now: i64) -> Option<String> {
     let labels = Vec::from_iter(line.labels.iter().map(|(name, value, _)| (name, value)));
     let rendered = template.render(&line.text, line.time, now, &labels);
-    rendered.map_err(|error| line.labels.fail("TemplateFormatErr", &error.to_string())).ok()
+    rendered
+        .map_err(|error| line.labels.fail("TemplateFormatErr", &error.to_string()))
+        .ok()
 }

@@ -12,7 +12,9 @@ const MAX_TOKENS: usize = 5_000;
 const MAX_DEPTH: usize = 64;
 const MAX_REGEXES: usize = 64;
 
-const PAIRS: [&str; 11] = ["|=", "|~", "|>", "!=", "!~", "!>", "=~", "==", ">=", "<=", "--"];
+const PAIRS: [&str; 11] = [
+    "|=", "|~", "|>", "!=", "!~", "!>", "=~", "==", ">=", "<=", "--",
+];
 
 pub(super) struct Cursor<'a> {
     pub text: &'a str,
@@ -45,14 +47,20 @@ pub(super) fn is_name(token: &str) -> bool {
 
 /// Returns the first token of a text. A string is represented by its opening quote.
 fn token(text: &str) -> &str {
-    let is_number = text.strip_prefix('.').unwrap_or(text).starts_with(|c: char| c.is_ascii_digit());
+    let is_number = text
+        .strip_prefix('.')
+        .unwrap_or(text)
+        .starts_with(|c: char| c.is_ascii_digit());
     let continues = |(at, c): &(usize, char)| match c {
         '.' => is_number,
         '+' | '-' => is_number && text[..*at].ends_with(['e', 'E']),
         _ => c.is_alphanumeric() || *c == '_',
     };
     match text.char_indices().find(|next| !continues(next)) {
-        Some((0, c)) => PAIRS.into_iter().find(|pair| text.starts_with(pair)).unwrap_or(&text[..c.len_utf8()]),
+        Some((0, c)) => PAIRS
+            .into_iter()
+            .find(|pair| text.starts_with(pair))
+            .unwrap_or(&text[..c.len_utf8()]),
         Some((end, _)) => &text[..end],
         None => text,
     }
@@ -62,16 +70,35 @@ impl<'a> Cursor<'a> {
     pub fn new(text: &'a str) -> Result<Self> {
         let (last, formatted, allows_all, ranges, tokens, depth, regexes) = Default::default();
         if text.len() > MAX_BYTES {
-            return Err(ParseError::new(text, last, format!("the query has more than {MAX_BYTES} bytes: shorten it")));
+            return Err(ParseError::new(
+                text,
+                last,
+                format!("the query has more than {MAX_BYTES} bytes: shorten it"),
+            ));
         }
         let rest = skip_space(text.trim_start_matches('\u{feff}'));
-        Ok(Cursor { text, rest, last, formatted, tight: true, allows_all, ranges, tokens, depth, regexes })
+        Ok(Cursor {
+            text,
+            rest,
+            last,
+            formatted,
+            tight: true,
+            allows_all,
+            ranges,
+            tokens,
+            depth,
+            regexes,
+        })
     }
 
     /// Runs `parse`, and fails if any query text is left over.
     pub fn whole<T>(&mut self, parse: fn(&mut Self) -> Result<T>) -> Result<T> {
         let parsed = parse(self)?;
-        if self.rest.is_empty() { Ok(parsed) } else { Err(self.expected("the end of the query")) }
+        if self.rest.is_empty() {
+            Ok(parsed)
+        } else {
+            Err(self.expected("the end of the query"))
+        }
     }
 
     pub fn peek(&self) -> &'a str {
@@ -91,7 +118,14 @@ impl<'a> Cursor<'a> {
 
     /// Reads the next token if it is in a table, and returns its value. Case is ignored.
     pub fn one_of<T: Copy>(&mut self, table: &[(&str, T)]) -> Option<T> {
-        self.take(|token| Some(table.iter().find(|(name, _)| name.eq_ignore_ascii_case(token))?.1))
+        self.take(|token| {
+            Some(
+                table
+                    .iter()
+                    .find(|(name, _)| name.eq_ignore_ascii_case(token))?
+                    .1,
+            )
+        })
     }
 
     pub fn eat(&mut self, token: &str) -> bool {
@@ -99,7 +133,11 @@ impl<'a> Cursor<'a> {
     }
 
     pub fn expect(&mut self, token: &str) -> Result<()> {
-        if self.eat(token) { Ok(()) } else { Err(self.expected(&format!("`{token}`"))) }
+        if self.eat(token) {
+            Ok(())
+        } else {
+            Err(self.expected(&format!("`{token}`")))
+        }
     }
 
     /// Makes the next token follow without a space in the formatted query.
@@ -109,35 +147,51 @@ impl<'a> Cursor<'a> {
     }
 
     pub fn name(&mut self) -> Result<String> {
-        self.take(|token| is_name(token).then(|| token.to_owned())).ok_or_else(|| self.expected("a label name"))
+        self.take(|token| is_name(token).then(|| token.to_owned()))
+            .ok_or_else(|| self.expected("a label name"))
     }
 
     /// Reads a string in backticks, or in double quotes with Go's escapes.
     pub fn string(&mut self) -> Result<String> {
         let read = match self.peek() {
-            "`" => self.rest[1..].split_once('`').map(|(text, rest)| (text.to_owned(), rest)),
+            "`" => self.rest[1..]
+                .split_once('`')
+                .map(|(text, rest)| (text.to_owned(), rest)),
             "\"" => bonghwa_timeseries::unquote(self.rest),
             _ => return Err(self.expected("a string in double quotes or backticks")),
         };
         self.advance(self.rest.len() - read.as_ref().map_or(0, |(_, rest)| rest.len()));
         let problem = "the string has no end, or an unknown escape: close it, and double each \\ or use backticks";
-        read.map(|(text, _)| text).ok_or_else(|| self.wrong(problem))
+        read.map(|(text, _)| text)
+            .ok_or_else(|| self.wrong(problem))
     }
 
     /// Reads a number with an optional sign. `read` parses the digits and any unit after the sign.
-    pub fn signed<T>(&mut self, what: &str, read: fn(&str) -> Option<(f64, T)>) -> Result<(f64, T)> {
+    pub fn signed<T>(
+        &mut self,
+        what: &str,
+        read: fn(&str) -> Option<(f64, T)>,
+    ) -> Result<(f64, T)> {
         let sign = self.one_of(&[("-", -1.0), ("+", 1.0)]);
         self.tight |= sign.is_some();
         let number = self.take(|token| read(token).filter(|_| !is_name(token)));
-        number.map(|(value, unit)| (value * sign.unwrap_or(1.0), unit)).ok_or_else(|| self.expected(what))
+        number
+            .map(|(value, unit)| (value * sign.unwrap_or(1.0), unit))
+            .ok_or_else(|| self.expected(what))
     }
 
     pub fn number(&mut self) -> Result<f64> {
-        Ok(self.signed("a number", |token| Some((token.parse().ok()?, ())))?.0)
+        Ok(self
+            .signed("a number", |token| Some((token.parse().ok()?, ())))?
+            .0)
     }
 
     /// Reads one or more items with a separator between them.
-    pub fn list<T>(&mut self, separator: &str, mut item: impl FnMut(&mut Self) -> Result<T>) -> Result<Vec<T>> {
+    pub fn list<T>(
+        &mut self,
+        separator: &str,
+        mut item: impl FnMut(&mut Self) -> Result<T>,
+    ) -> Result<Vec<T>> {
         let mut items = vec![item(self)?];
         while self.eat(separator) {
             items.push(item(self)?);
@@ -155,19 +209,29 @@ impl<'a> Cursor<'a> {
 
     pub fn deepen(&mut self) -> Result<()> {
         self.depth += 1;
-        self.require(self.depth <= MAX_DEPTH, "the query has more than 64 operators and nested parentheses: split it")
+        self.require(
+            self.depth <= MAX_DEPTH,
+            "the query has more than 64 operators and nested parentheses: split it",
+        )
     }
 
     /// Compiles a regular expression that came from the last token.
     pub fn regex(&mut self, pattern: &str) -> Result<Regex> {
         self.regexes += 1;
-        self.require(self.regexes <= MAX_REGEXES, "the query has more than 64 regular expressions: combine them")?;
+        self.require(
+            self.regexes <= MAX_REGEXES,
+            "the query has more than 64 regular expressions: combine them",
+        )?;
         unanchored_regex(pattern).map_err(|problem| self.wrong(problem))
     }
 
     /// Fails at the last token unless a condition holds.
     pub fn require(&self, condition: bool, problem: &str) -> Result<()> {
-        if condition { Ok(()) } else { Err(self.wrong(problem)) }
+        if condition {
+            Ok(())
+        } else {
+            Err(self.wrong(problem))
+        }
     }
 
     /// Returns an error about the last token.
@@ -178,19 +242,31 @@ impl<'a> Cursor<'a> {
     /// Returns an error about the next token.
     pub fn expected(&self, what: &str) -> ParseError {
         let message = match self.peek() {
-            _ if self.tokens >= MAX_TOKENS => format!("the query has more than {MAX_TOKENS} tokens: shorten it"),
+            _ if self.tokens >= MAX_TOKENS => {
+                format!("the query has more than {MAX_TOKENS} tokens: shorten it")
+            }
             "" => format!("syntax error: unexpected end of the query, expecting {what}"),
             "\"" | "`" => format!("syntax error: unexpected string, expecting {what}"),
-            "." => format!("syntax error: unexpected `.`, expecting {what}: a label name has _ in place of a dot"),
+            "." => format!(
+                "syntax error: unexpected `.`, expecting {what}: a label name has _ in place of a dot"
+            ),
             token => format!("syntax error: unexpected `{token:.40}`, expecting {what}"),
         };
         let start = self.text.len() - self.rest.len();
-        ParseError::new(self.text, Span::new(start, start + self.peek().len()), message)
+        ParseError::new(
+            self.text,
+            Span::new(start, start + self.peek().len()),
+            message,
+        )
     }
 
     fn advance(&mut self, length: usize) {
         let (start, token) = (self.text.len() - self.rest.len(), &self.rest[..length]);
-        let space = if self.tight || matches!(token, ")" | "}" | "[" | "]" | ",") { "" } else { " " };
+        let space = if self.tight || matches!(token, ")" | "}" | "[" | "]" | ",") {
+            ""
+        } else {
+            " "
+        };
         self.formatted.extend([space, token]);
         self.tight = matches!(token, "(" | "{" | "[" | "--");
         self.last = Span::new(start, start + length);

@@ -1,4 +1,5 @@
-//! Parses LogQL. Regular expressions and templates are compiled during parsing, so their errors point into the query.
+//! Parses LogQL. Regular expressions and templates are compiled during parsing, so their errors
+//! point into the query.
 
 mod cursor;
 mod metric;
@@ -44,7 +45,11 @@ impl Selector {
 
     /// Like `parse`, but allows matchers that select all streams, such as `{}`.
     pub fn parse_any(text: &str) -> Result<Self> {
-        Cursor { allows_all: true, ..Cursor::new(text)? }.whole(Cursor::selector)
+        Cursor {
+            allows_all: true,
+            ..Cursor::new(text)?
+        }
+        .whole(Cursor::selector)
     }
 }
 
@@ -61,9 +66,12 @@ pub fn formatted(text: &str) -> Result<String> {
     cursor.whole(Cursor::query).map(|_| cursor.formatted)
 }
 
-/// Parses a duration such as `1d12h` or `1.5s` into seconds. It accepts years, weeks and days, followed by Go's units.
+/// Parses a duration such as `1d12h` or `1.5s` into seconds. It accepts years, weeks and days,
+/// followed by Go's units.
 pub fn duration_seconds(text: &str) -> Option<f64> {
-    let (sign, mut rest) = text.strip_prefix('-').map_or((1.0, text), |rest| (-1.0, rest));
+    let (sign, mut rest) = text
+        .strip_prefix('-')
+        .map_or((1.0, text), |rest| (-1.0, rest));
     let mut days = None;
     for (unit, length) in [('y', 365.0), ('w', 7.0), ('d', 1.0)] {
         if let Some((count, after)) = rest.split_once(unit) {
@@ -71,7 +79,11 @@ pub fn duration_seconds(text: &str) -> Option<f64> {
             rest = after;
         }
     }
-    let seconds = if rest.is_empty() && days.is_some() { 0.0 } else { units::duration_seconds(rest)? };
+    let seconds = if rest.is_empty() && days.is_some() {
+        0.0
+    } else {
+        units::duration_seconds(rest)?
+    };
     Some(sign * (days.unwrap_or(0.0) * 86_400.0 + seconds))
 }
 
@@ -81,6 +93,10 @@ impl Cursor<'_> {
         while let Some(inner) = ahead.strip_prefix('(') {
             ahead = cursor::skip_space(inner);
         }
-        if ahead.starts_with('{') { self.selector().map(Query::Lines) } else { self.metric().map(Query::Metric) }
+        if ahead.starts_with('{') {
+            self.selector().map(Query::Lines)
+        } else {
+            self.metric().map(Query::Metric)
+        }
     }
 }

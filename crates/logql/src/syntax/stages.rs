@@ -10,8 +10,12 @@ use crate::json::Path;
 use crate::pattern::Pattern;
 use crate::pipeline::{NewValue, Parser, Pipeline, Stage};
 
-const MATCH_OPS: [(&str, MatchOp); 4] =
-    [("=", MatchOp::Equal), ("!=", MatchOp::NotEqual), ("=~", MatchOp::Regex), ("!~", MatchOp::NotRegex)];
+const MATCH_OPS: [(&str, MatchOp); 4] = [
+    ("=", MatchOp::Equal),
+    ("!=", MatchOp::NotEqual),
+    ("=~", MatchOp::Regex),
+    ("!~", MatchOp::NotRegex),
+];
 const LINE_OPS: [&str; 6] = ["|=", "!=", "|~", "!~", "|>", "!>"];
 
 type ParseStage = fn(&mut Cursor<'_>) -> Result<Stage>;
@@ -25,15 +29,25 @@ const STAGES: [(&str, ParseStage); 11] = [
     ("line_format", |c| c.template().map(Stage::LineFormat)),
     ("label_format", |c| c.label_format()),
     ("decolorize", |_| Ok(Stage::Decolorize)),
-    ("drop", |c| c.list(",", Cursor::name_or_matcher).map(Stage::Drop)),
-    ("keep", |c| c.list(",", Cursor::name_or_matcher).map(Stage::Keep)),
+    ("drop", |c| {
+        c.list(",", Cursor::name_or_matcher).map(Stage::Drop)
+    }),
+    ("keep", |c| {
+        c.list(",", Cursor::name_or_matcher).map(Stage::Keep)
+    }),
     ("unwrap", |c| c.unwrap_stage()),
 ];
 
 impl Pipeline {
     /// Returns the name of the label that the pipeline's `unwrap` stage reads.
     pub(super) fn unwrapped(&self) -> Option<&String> {
-        self.0.iter().find_map(|stage| if let Stage::Unwrap(name, _) = stage { Some(name) } else { None })
+        self.0.iter().find_map(|stage| {
+            if let Stage::Unwrap(name, _) = stage {
+                Some(name)
+            } else {
+                None
+            }
+        })
     }
 }
 
@@ -45,58 +59,92 @@ impl Cursor<'_> {
         }
         let mut selector = self.streams()?;
         self.stages(&mut selector.pipeline)?;
-        self.require(selector.pipeline.unwrapped().is_none(), "unwrap needs a function such as sum_over_time")?;
+        self.require(
+            selector.pipeline.unwrapped().is_none(),
+            "unwrap needs a function such as sum_over_time",
+        )?;
         Ok(selector)
     }
 
     /// Parses the matchers between braces.
     pub fn streams(&mut self) -> Result<Selector> {
         self.expect("{")?;
-        let matchers =
-            if self.peek() == "}" { Vec::new() } else { self.list(",", |c| c.name().and_then(|n| c.matcher(n)))? };
+        let matchers = if self.peek() == "}" {
+            Vec::new()
+        } else {
+            self.list(",", |c| c.name().and_then(|n| c.matcher(n)))?
+        };
         self.expect("}")?;
         let problem = "queries require at least one matcher that does not match an empty value: \
             {service_name=~\".+\"} selects all streams";
-        self.require(self.allows_all || matchers.iter().any(|matcher| !matcher.matches("")), problem)?;
-        Ok(Selector { matchers, pipeline: Pipeline::default() })
+        self.require(
+            self.allows_all || matchers.iter().any(|matcher| !matcher.matches("")),
+            problem,
+        )?;
+        Ok(Selector {
+            matchers,
+            pipeline: Pipeline::default(),
+        })
     }
 
     pub fn stages(&mut self, pipeline: &mut Pipeline) -> Result<()> {
         loop {
-            let stage = if let Some(op) = self.take(|token| LINE_OPS.contains(&token).then_some(token)) {
-                Stage::Line(LineFilter { negated: op.starts_with('!'), any: self.list("or", |c| c.text_test(op))? })
-            } else if self.eat("|") {
-                self.stage()?
-            } else {
-                return Ok(());
-            };
+            let stage =
+                if let Some(op) = self.take(|token| LINE_OPS.contains(&token).then_some(token)) {
+                    Stage::Line(LineFilter {
+                        negated: op.starts_with('!'),
+                        any: self.list("or", |c| c.text_test(op))?,
+                    })
+                } else if self.eat("|") {
+                    self.stage()?
+                } else {
+                    return Ok(());
+                };
             let may_follow = matches!(stage, Stage::Label(_)) || pipeline.unwrapped().is_none();
-            self.require(may_follow, "only label filters may follow unwrap: move this stage before it")?;
+            self.require(
+                may_follow,
+                "only label filters may follow unwrap: move this stage before it",
+            )?;
             match stage {
-                Stage::Label(LabelFilter::All(filters)) => pipeline.0.extend(filters.into_iter().map(Stage::Label)),
+                Stage::Label(LabelFilter::All(filters)) => {
+                    pipeline.0.extend(filters.into_iter().map(Stage::Label))
+                }
                 stage => pipeline.0.push(stage),
             }
         }
     }
 
     fn stage(&mut self) -> Result<Stage> {
-        // Look ahead to tell a label filter from a stage, because a label may be named like a stage, for example
-        // `json`.
+        // Look ahead to tell a label filter from a stage, because a label may be named like a
+        // stage, for example `json`.
         let is_filter = self.peek() == "(" || self.peek_second().starts_with(['=', '<', '>']);
-        match if is_filter { None } else { self.one_of(&STAGES) } {
+        match if is_filter {
+            None
+        } else {
+            self.one_of(&STAGES)
+        } {
             Some(parse) => parse(self),
-            None if is_filter || self.peek_second().starts_with(['!', '.']) => self.any_filter().map(Stage::Label),
-            None => {
-                Err(self.expected(&format!("a label filter or one of {}", STAGES.map(|(name, _)| name).join(", "))))
+            None if is_filter || self.peek_second().starts_with(['!', '.']) => {
+                self.any_filter().map(Stage::Label)
             }
+            None => Err(self.expected(&format!(
+                "a label filter or one of {}",
+                STAGES.map(|(name, _)| name).join(", ")
+            ))),
         }
     }
 
     fn matcher(&mut self, name: String) -> Result<Matcher> {
-        let op = self.tight().one_of(&MATCH_OPS).ok_or_else(|| self.expected("=, !=, =~ or !~"))?;
+        let op = self
+            .tight()
+            .one_of(&MATCH_OPS)
+            .ok_or_else(|| self.expected("=, !=, =~ or !~"))?;
         let value = self.tight().string()?;
-        // Only counted repetitions and Unicode classes make a compiled regex much larger than its pattern.
-        if matches!(op, MatchOp::Regex | MatchOp::NotRegex) && ["{", "\\p", "\\P"].iter().any(|s| value.contains(s)) {
+        // Only counted repetitions and Unicode classes make a compiled regex much larger than its
+        // pattern.
+        if matches!(op, MatchOp::Regex | MatchOp::NotRegex)
+            && ["{", "\\p", "\\P"].iter().any(|s| value.contains(s))
+        {
             self.regex(&value)?;
         }
         Matcher::new(name, op, value).map_err(|problem| self.wrong(problem))
@@ -117,7 +165,10 @@ impl Cursor<'_> {
             "~" => self.string()?,
             _ => {
                 let pattern = self.pattern()?;
-                self.require(pattern.names().count() == 0, "a pattern filter has no named captures: write <_>")?;
+                self.require(
+                    pattern.names().count() == 0,
+                    "a pattern filter has no named captures: write <_>",
+                )?;
                 pattern.to_regex()
             }
         };
@@ -130,22 +181,32 @@ impl Cursor<'_> {
 
     fn addresses(&mut self) -> Result<Addresses> {
         let problem = "ip() takes an address, a range such as 10.0.0.1-10.0.0.9, or a network such as 10.0.0.0/8";
-        self.tight().in_parentheses(|c| Addresses::parse(&c.string()?).ok_or_else(|| c.wrong(problem)))
+        self.tight()
+            .in_parentheses(|c| Addresses::parse(&c.string()?).ok_or_else(|| c.wrong(problem)))
     }
 
     fn any_filter(&mut self) -> Result<LabelFilter> {
         let mut filters = self.list("or", Self::all_filters)?;
-        Ok(if filters.len() == 1 { filters.remove(0) } else { LabelFilter::Any(filters) })
+        Ok(if filters.len() == 1 {
+            filters.remove(0)
+        } else {
+            LabelFilter::Any(filters)
+        })
     }
 
     /// Parses filters that are joined by `and`, a comma or only a space.
     fn all_filters(&mut self) -> Result<LabelFilter> {
         let mut filters = vec![self.label_filter()?];
-        let starts_filter = |token: &str| token == "(" || is_name(token) && !token.eq_ignore_ascii_case("or");
+        let starts_filter =
+            |token: &str| token == "(" || is_name(token) && !token.eq_ignore_ascii_case("or");
         while self.eat("and") || self.eat(",") || starts_filter(self.peek()) {
             filters.push(self.label_filter()?);
         }
-        Ok(if filters.len() == 1 { filters.remove(0) } else { LabelFilter::All(filters) })
+        Ok(if filters.len() == 1 {
+            filters.remove(0)
+        } else {
+            LabelFilter::All(filters)
+        })
     }
 
     fn label_filter(&mut self) -> Result<LabelFilter> {
@@ -156,35 +217,67 @@ impl Cursor<'_> {
         if matches!(self.peek_second(), "\"" | "`") || self.peek().ends_with('~') {
             return self.matcher(name).map(LabelFilter::Text);
         }
-        let comparison =
-            |token| BinaryOp::find(if token == "=" { "==" } else { token }).filter(|op| op.is_comparison());
-        let op = self.tight().take(comparison).ok_or_else(|| self.expected("a comparison such as = or >"))?;
+        let comparison = |token| {
+            BinaryOp::find(if token == "=" { "==" } else { token }).filter(|op| op.is_comparison())
+        };
+        let op = self
+            .tight()
+            .take(comparison)
+            .ok_or_else(|| self.expected("a comparison such as = or >"))?;
         self.tight();
         if matches!(op, BinaryOp::Equal | BinaryOp::NotEqual) && self.eat("ip") {
-            return Ok(LabelFilter::Ip { name, negated: op == BinaryOp::NotEqual, addresses: self.addresses()? });
+            return Ok(LabelFilter::Ip {
+                name,
+                negated: op == BinaryOp::NotEqual,
+                addresses: self.addresses()?,
+            });
         }
-        let (bound, unit) = self.signed("a quoted string, a number, a duration or a size", |token| {
-            let number = token.parse().ok().zip(Some(Unit::Number));
-            number.or(duration_seconds(token).zip(Some(Unit::Duration))).or(units::bytes(token).zip(Some(Unit::Bytes)))
-        })?;
-        Ok(LabelFilter::Number { name, op, unit, bound })
+        let (bound, unit) =
+            self.signed("a quoted string, a number, a duration or a size", |token| {
+                let number = token.parse().ok().zip(Some(Unit::Number));
+                number
+                    .or(duration_seconds(token).zip(Some(Unit::Duration)))
+                    .or(units::bytes(token).zip(Some(Unit::Bytes)))
+            })?;
+        Ok(LabelFilter::Number {
+            name,
+            op,
+            unit,
+            bound,
+        })
     }
 
-    /// Parses the arguments of `json` or `logfmt`: `label="source", ...`. A bare `label` means `label="label"`.
-    fn extractions<T>(&mut self, read: fn(&str) -> Option<T>, problem: &str) -> Result<Vec<(String, T)>> {
+    /// Parses the arguments of `json` or `logfmt`: `label="source", ...`. A bare `label` means
+    /// `label="label"`.
+    fn extractions<T>(
+        &mut self,
+        read: fn(&str) -> Option<T>,
+        problem: &str,
+    ) -> Result<Vec<(String, T)>> {
         if !is_name(self.peek()) {
             return Ok(Vec::new());
         }
         self.list(",", |c| {
             let name = c.name()?;
-            let source = if c.peek() == "=" && c.tight().eat("=") { c.tight().string()? } else { name.clone() };
+            let source = if c.peek() == "=" && c.tight().eat("=") {
+                c.tight().string()?
+            } else {
+                name.clone()
+            };
             Ok((name, read(&source).ok_or_else(|| c.wrong(problem))?))
         })
     }
 
     fn json(&mut self) -> Result<Parser> {
-        let paths = self.extractions(Path::parse, r#"this is not a JSON path: write it like a.b[0]["c-d"]"#)?;
-        Ok(if paths.is_empty() { Parser::Json } else { Parser::JsonPaths(paths) })
+        let paths = self.extractions(
+            Path::parse,
+            r#"this is not a JSON path: write it like a.b[0]["c-d"]"#,
+        )?;
+        Ok(if paths.is_empty() {
+            Parser::Json
+        } else {
+            Parser::JsonPaths(paths)
+        })
     }
 
     fn logfmt(&mut self) -> Result<Parser> {
@@ -192,20 +285,31 @@ impl Cursor<'_> {
         while self.eat("--") {
             if self.eat("strict") {
                 strict = true;
-            } else if ["keep", "-", "empty"].iter().all(|token| self.tight().eat(token)) {
+            } else if ["keep", "-", "empty"]
+                .iter()
+                .all(|token| self.tight().eat(token))
+            {
                 keep_empty = true;
             } else {
                 return Err(self.expected("the flag --strict or --keep-empty"));
             }
         }
-        let key = |text: &str| Some(text.trim_matches('"').to_owned()).filter(|key| !key.is_empty());
-        Ok(Parser::Logfmt { strict, keep_empty, keys: self.extractions(key, "the key is empty: name one")? })
+        let key =
+            |text: &str| Some(text.trim_matches('"').to_owned()).filter(|key| !key.is_empty());
+        Ok(Parser::Logfmt {
+            strict,
+            keep_empty,
+            keys: self.extractions(key, "the key is empty: name one")?,
+        })
     }
 
     fn regexp(&mut self) -> Result<Parser> {
         let regex = self.string().and_then(|pattern| self.regex(&pattern))?;
         let has_name = regex.capture_names().flatten().count() > 0;
-        self.require(has_name, "at least one named capture must be supplied: write (?P<name>...)")?;
+        self.require(
+            has_name,
+            "at least one named capture must be supplied: write (?P<name>...)",
+        )?;
         Ok(Parser::Regexp(regex))
     }
 
@@ -215,23 +319,38 @@ impl Cursor<'_> {
 
     fn pattern_parser(&mut self) -> Result<Parser> {
         let pattern = self.pattern()?;
-        self.require(pattern.names().count() > 0, "at least one named capture must be supplied: write <name>")?;
+        self.require(
+            pattern.names().count() > 0,
+            "at least one named capture must be supplied: write <name>",
+        )?;
         Ok(Parser::Pattern(pattern))
     }
 
     fn template(&mut self) -> Result<Box<LineTemplate>> {
         let template = LineTemplate::parse(&self.string()?);
-        template.map(Box::new).map_err(|error| self.wrong(format!("invalid template: {error}")))
+        template
+            .map(Box::new)
+            .map_err(|error| self.wrong(format!("invalid template: {error}")))
     }
 
     fn label_format(&mut self) -> Result<Stage> {
         let mut names = std::collections::HashSet::new();
         let assignment = |c: &mut Self| {
             let name = c.name()?;
-            c.require(names.insert(name.clone()), "label_format sets this label twice: use a second stage")?;
+            c.require(
+                names.insert(name.clone()),
+                "label_format sets this label twice: use a second stage",
+            )?;
             c.tight().expect("=")?;
             let is_renamed = is_name(c.tight().peek());
-            Ok((name, if is_renamed { NewValue::Renamed(c.name()?) } else { NewValue::Template(c.template()?) }))
+            Ok((
+                name,
+                if is_renamed {
+                    NewValue::Renamed(c.name()?)
+                } else {
+                    NewValue::Template(c.template()?)
+                },
+            ))
         };
         self.list(",", assignment).map(Stage::LabelFormat)
     }
@@ -240,8 +359,17 @@ impl Cursor<'_> {
         if self.peek_second() != "(" {
             return Ok(Stage::Unwrap(self.name()?, Unit::Number));
         }
-        let units = [("bytes", Unit::Bytes), ("duration", Unit::Duration), ("duration_seconds", Unit::Duration)];
-        let unit = self.one_of(&units).ok_or_else(|| self.expected("bytes, duration or duration_seconds"))?;
-        Ok(Stage::Unwrap(self.tight().in_parentheses(Self::name)?, unit))
+        let units = [
+            ("bytes", Unit::Bytes),
+            ("duration", Unit::Duration),
+            ("duration_seconds", Unit::Duration),
+        ];
+        let unit = self
+            .one_of(&units)
+            .ok_or_else(|| self.expected("bytes, duration or duration_seconds"))?;
+        Ok(Stage::Unwrap(
+            self.tight().in_parentheses(Self::name)?,
+            unit,
+        ))
     }
 }

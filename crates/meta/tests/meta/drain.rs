@@ -34,7 +34,11 @@ fn a_start_does_not_end_an_operators_drain() {
     assert_eq!(state_of(&state, IDLE), Draining);
     unchanged(&mut state, set_drain(IDLE, true));
     unchanged(&mut state, register("idle", 0));
-    assert_eq!(state_of(&state, IDLE), Draining, "it keeps nothing, and is drained still");
+    assert_eq!(
+        state_of(&state, IDLE),
+        Draining,
+        "it keeps nothing, and is drained still"
+    );
 
     // The drain also survives when meta reloads its state from disk.
     let mut state = State::decode(state.encode()).unwrap();
@@ -96,12 +100,18 @@ async fn silence_does_not_end_a_drain() {
     let folder = tempfile::tempdir().unwrap();
     let silence = Duration::from_millis(300);
     let node = start(folder.path(), 1, 1, &LocalNetwork::new(), |options| {
-        (options.control.unreachable_after, options.control.lost_after) = (silence, 2 * silence);
+        (
+            options.control.unreachable_after,
+            options.control.lost_after,
+        ) = (silence, 2 * silence);
     })
     .await;
     let run = async |kind| {
         let result = node.meta.execute(command(kind)).await.unwrap();
-        assert!(!matches!(result.outcome, Some(Outcome::Rejection(_))), "{result:?}");
+        assert!(
+            !matches!(result.outcome, Some(Outcome::Rejection(_))),
+            "{result:?}"
+        );
     };
     run(register("idle", IDLE)).await;
     run(set_drain(IDLE, true)).await;
@@ -122,5 +132,10 @@ async fn wait_for_state(meta: &Meta, node: u64, state: v1::NodeState, lives: boo
             tokio::task::yield_now().await;
         }
     });
-    found.await.unwrap_or_else(|_| panic!("node {node} is not {state:?}: {:?}", meta.catalog().node(node)));
+    found.await.unwrap_or_else(|_| {
+        panic!(
+            "node {node} is not {state:?}: {:?}",
+            meta.catalog().node(node)
+        )
+    });
 }

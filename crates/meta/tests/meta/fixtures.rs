@@ -6,28 +6,51 @@ use v1::command::Kind;
 use v1::command_result::Outcome;
 
 pub fn register(name: &str, id: u64) -> Kind {
-    let node = v1::Node { id, name: name.into(), address: format!("{name}:7801"), ..Default::default() };
-    Kind::RegisterNode(v1::RegisterNode { node: Some(node), previous_incarnation: 0 })
+    let node = v1::Node {
+        id,
+        name: name.into(),
+        address: format!("{name}:7801"),
+        ..Default::default()
+    };
+    Kind::RegisterNode(v1::RegisterNode {
+        node: Some(node),
+        previous_incarnation: 0,
+    })
 }
 
 pub fn create(signal: v1::Signal, replicas: &[u64]) -> Kind {
-    Kind::CreatePartition(v1::CreatePartition { signal: signal.into(), replicas: replicas.to_vec() })
+    Kind::CreatePartition(v1::CreatePartition {
+        signal: signal.into(),
+        replicas: replicas.to_vec(),
+    })
 }
 
 pub fn activate(partition: &str) -> Kind {
-    Kind::ActivatePartition(v1::ActivatePartition { partition: partition.into() })
+    Kind::ActivatePartition(v1::ActivatePartition {
+        partition: partition.into(),
+    })
 }
 
 pub fn seal(partition: &str) -> Kind {
-    Kind::SealPartition(v1::SealPartition { partition: partition.into() })
+    Kind::SealPartition(v1::SealPartition {
+        partition: partition.into(),
+    })
 }
 
 pub fn remove(partition: &str, last_position: u64) -> Kind {
-    Kind::RemovePartition(v1::RemovePartition { partition: partition.into(), last_position })
+    Kind::RemovePartition(v1::RemovePartition {
+        partition: partition.into(),
+        last_position,
+    })
 }
 
 pub fn flush(partition: &str, from: u64, to: u64, blocks: Vec<v1::Block>) -> Kind {
-    Kind::CommitFlush(v1::CommitFlush { partition: partition.into(), from, to, blocks })
+    Kind::CommitFlush(v1::CommitFlush {
+        partition: partition.into(),
+        from,
+        to,
+        blocks,
+    })
 }
 
 pub fn restore(partitions: Vec<v1::Partition>, blocks: Vec<v1::Block>) -> Kind {
@@ -35,7 +58,11 @@ pub fn restore(partitions: Vec<v1::Partition>, blocks: Vec<v1::Block>) -> Kind {
 }
 
 pub fn set_state(node: u64, state: v1::NodeState) -> Kind {
-    Kind::SetNodeState(v1::SetNodeState { node, state: state.into(), from: 0 })
+    Kind::SetNodeState(v1::SetNodeState {
+        node,
+        state: state.into(),
+        from: 0,
+    })
 }
 
 pub fn remove_node(node: u64) -> Kind {
@@ -48,8 +75,16 @@ pub fn set_drain(node: u64, drain: bool) -> Kind {
 
 /// Sets the log rate in bytes per second. `None` restores the configured rates.
 pub fn set_limits(tenant: &str, logs_rate: Option<f64>) -> Kind {
-    let rates = logs_rate.map(|logs_rate| v1::TenantRates { logs_rate, ..Default::default() });
-    Kind::SetTenantLimits(v1::SetTenantLimits { limits: Some(v1::TenantLimits { tenant: tenant.into(), rates }) })
+    let rates = logs_rate.map(|logs_rate| v1::TenantRates {
+        logs_rate,
+        ..Default::default()
+    });
+    Kind::SetTenantLimits(v1::SetTenantLimits {
+        limits: Some(v1::TenantLimits {
+            tenant: tenant.into(),
+            rates,
+        }),
+    })
 }
 
 /// Returns a level-0 block of the partition with one record per position, of tenant "a".
@@ -60,8 +95,13 @@ pub fn block(path: &str, partition: &str, from: u64, to: u64) -> v1::Block {
         _ => v1::Signal::Traces,
     };
     let items = to.saturating_sub(from);
-    let rows =
-        v1::TenantRows { tenant: "a".into(), items, min_time: from as i64, max_time: to as i64, ..Default::default() };
+    let rows = v1::TenantRows {
+        tenant: "a".into(),
+        items,
+        min_time: from as i64,
+        max_time: to as i64,
+        ..Default::default()
+    };
     v1::Block {
         version: 1,
         path: path.into(),

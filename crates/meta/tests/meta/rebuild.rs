@@ -9,7 +9,12 @@ use crate::fixtures::{accept, block, restore};
 const LOGS: &str = "logs-0001";
 
 fn chosen(rebuilt: &Rebuilt) -> String {
-    let ranges: Vec<String> = rebuilt.catalog.blocks.iter().map(|b| format!("{}-{}", b.from, b.to)).collect();
+    let ranges: Vec<String> = rebuilt
+        .catalog
+        .blocks
+        .iter()
+        .map(|b| format!("{}-{}", b.from, b.to))
+        .collect();
     ranges.join(" ")
 }
 
@@ -19,22 +24,69 @@ fn chains() {
         (&[][..], "", "nothing"),
         (&[(0, 5), (5, 9), (9, 12)][..], "0-5 5-9 9-12", "no orphans"),
         (&[(9, 12), (0, 5), (5, 9)][..], "0-5 5-9 9-12", "any order"),
-        (&[(0, 5), (9, 12)][..], "0-5 9-12", "a flush without a block, or a block past retention"),
-        (&[(0, 5), (0, 5), (5, 9)][..], "0-5 5-9", "the same flush twice"),
-        (&[(0, 10), (10, 20), (10, 15), (15, 30)][..], "0-10 10-15 15-30", "an orphan cut otherwise"),
-        (&[(0, 10), (10, 20), (10, 15)][..], "0-10 10-20", "the furthest, committed or not: it holds the same records"),
-        (&[(0, 50), (0, 10), (40, 51)][..], "0-10 40-51", "the furthest first"),
-        (&[(0, 8), (0, 3), (3, 10), (8, 12)][..], "0-8 8-12", "then the most records"),
-        (&[(0, 4), (4, 8), (0, 8), (8, 9)][..], "0-8 8-9", "of equal chains one"),
+        (
+            &[(0, 5), (9, 12)][..],
+            "0-5 9-12",
+            "a flush without a block, or a block past retention",
+        ),
+        (
+            &[(0, 5), (0, 5), (5, 9)][..],
+            "0-5 5-9",
+            "the same flush twice",
+        ),
+        (
+            &[(0, 10), (10, 20), (10, 15), (15, 30)][..],
+            "0-10 10-15 15-30",
+            "an orphan cut otherwise",
+        ),
+        (
+            &[(0, 10), (10, 20), (10, 15)][..],
+            "0-10 10-20",
+            "the furthest, committed or not: it holds the same records",
+        ),
+        (
+            &[(0, 50), (0, 10), (40, 51)][..],
+            "0-10 40-51",
+            "the furthest first",
+        ),
+        (
+            &[(0, 8), (0, 3), (3, 10), (8, 12)][..],
+            "0-8 8-12",
+            "then the most records",
+        ),
+        (
+            &[(0, 4), (4, 8), (0, 8), (8, 9)][..],
+            "0-8 8-9",
+            "of equal chains one",
+        ),
     ] {
-        let blocks = ranges.iter().enumerate().map(|(n, (from, to))| block(&format!("b{n}"), LOGS, *from, *to));
+        let blocks = ranges
+            .iter()
+            .enumerate()
+            .map(|(n, (from, to))| block(&format!("b{n}"), LOGS, *from, *to));
         let rebuilt = rebuild(blocks.collect());
         let found = chosen(&rebuilt);
-        let equal = if why.starts_with("of equal") { "0-4 4-8 8-9" } else { expected };
+        let equal = if why.starts_with("of equal") {
+            "0-4 4-8 8-9"
+        } else {
+            expected
+        };
         assert!(found == expected || found == equal, "{why}: {found}");
-        assert_eq!(rebuilt.catalog.blocks.len() + rebuilt.orphans.len(), ranges.len(), "{why}");
-        let watermark = rebuilt.catalog.partitions.first().map_or(0, |p| p.watermark);
-        assert_eq!(watermark, ranges.iter().map(|r| r.1).max().unwrap_or(0), "{why}");
+        assert_eq!(
+            rebuilt.catalog.blocks.len() + rebuilt.orphans.len(),
+            ranges.len(),
+            "{why}"
+        );
+        let watermark = rebuilt
+            .catalog
+            .partitions
+            .first()
+            .map_or(0, |p| p.watermark);
+        assert_eq!(
+            watermark,
+            ranges.iter().map(|r| r.1).max().unwrap_or(0),
+            "{why}"
+        );
     }
 }
 
@@ -59,29 +111,56 @@ fn records_count_more_than_positions() {
 #[test]
 fn what_cannot_be_rebuilt_is_named() {
     for (block, reason) in [
-        (v1::Block { level: 1, ..block("x", LOGS, 0, 1) }, "it has the level 1 and does not say what it replaced"),
+        (
+            v1::Block {
+                level: 1,
+                ..block("x", LOGS, 0, 1)
+            },
+            "it has the level 1 and does not say what it replaced",
+        ),
         (block("x", "", 0, 1), "its partition is wrong"),
         (block("x", LOGS, 5, 5), "its positions (5, 5] are none"),
-        (v1::Block { signal: 3, ..block("x", LOGS, 0, 1) }, "its signal is Traces"),
+        (
+            v1::Block {
+                signal: 3,
+                ..block("x", LOGS, 0, 1)
+            },
+            "its signal is Traces",
+        ),
         (block("", LOGS, 0, 1), "it has no path"),
     ] {
         let rebuilt = rebuild(vec![block]);
         assert!(rebuilt.catalog.blocks.is_empty() && rebuilt.catalog.partitions.is_empty());
-        assert!(rebuilt.orphans[0].reason.contains(reason), "{:?}", rebuilt.orphans);
+        assert!(
+            rebuilt.orphans[0].reason.contains(reason),
+            "{:?}",
+            rebuilt.orphans
+        );
     }
 }
 
 #[test]
 fn the_result_can_be_restored() {
-    let blocks = vec![block("b1", LOGS, 0, 5), block("b2", "traces-0003", 0, 9), block("b3", LOGS, 3, 8)];
+    let blocks = vec![
+        block("b1", LOGS, 0, 5),
+        block("b2", "traces-0003", 0, 9),
+        block("b3", LOGS, 3, 8),
+    ];
     let rebuilt = rebuild(blocks);
     let mut state = State::default();
-    accept(&mut state, restore(rebuilt.catalog.partitions, rebuilt.catalog.blocks));
+    accept(
+        &mut state,
+        restore(rebuilt.catalog.partitions, rebuilt.catalog.blocks),
+    );
     assert_eq!(state.catalog().block_count(), 2);
-    assert_eq!(state.catalog().partition("traces-0003").unwrap().watermark, 9);
+    assert_eq!(
+        state.catalog().partition("traces-0003").unwrap().watermark,
+        9
+    );
 }
 
-/// A flush attempt: how far it goes, and whether it is committed. An uncommitted attempt leaves an orphan.
+/// A flush attempt: how far it goes, and whether it is committed. An uncommitted attempt leaves an
+/// orphan.
 #[derive(Clone, Debug)]
 struct Attempt {
     length: u64,
@@ -90,13 +169,20 @@ struct Attempt {
 
 /// Generates a log (which positions hold records) and flush attempts on it.
 fn history() -> impl Strategy<Value = (Vec<bool>, Vec<Attempt>)> {
-    let attempt = (1u64..12, any::<bool>()).prop_map(|(length, committed)| Attempt { length, committed });
-    (prop::collection::vec(prop::bool::weighted(0.7), 80), prop::collection::vec(attempt, 0..30))
+    let attempt =
+        (1u64..12, any::<bool>()).prop_map(|(length, committed)| Attempt { length, committed });
+    (
+        prop::collection::vec(prop::bool::weighted(0.7), 80),
+        prop::collection::vec(attempt, 0..30),
+    )
 }
 
 /// Returns a block with the records in a range of positions, or `None` if the range has no records.
 fn written(path: String, records: &[bool], from: u64, to: u64) -> Option<v1::Block> {
-    let items = records[from as usize..to as usize].iter().filter(|has| **has).count() as u64;
+    let items = records[from as usize..to as usize]
+        .iter()
+        .filter(|has| **has)
+        .count() as u64;
     let mut block = block(&path, LOGS, from, to);
     block.tenants[0].items = items;
     (items > 0).then_some(block)

@@ -1,4 +1,5 @@
-//! The same commands give the same state on every node, before and after a snapshot, and in watchers' copies.
+//! The same commands give the same state on every node, before and after a snapshot, and in
+//! watchers' copies.
 
 use bonghwa_cluster::Follower;
 use bonghwa_meta::{MetaError, State};
@@ -90,7 +91,10 @@ proptest! {
 
 #[test]
 fn a_newer_snapshot_asks_for_an_upgrade() {
-    assert!(matches!(State::decode(Bytes::from_static(&[4, 0, 0])), Err(MetaError::Version(4))));
+    assert!(matches!(
+        State::decode(Bytes::from_static(&[4, 0, 0])),
+        Err(MetaError::Version(4))
+    ));
 }
 
 /// Every later release must be able to read the format of the first release.
@@ -98,11 +102,26 @@ fn a_newer_snapshot_asks_for_an_upgrade() {
 fn the_first_format_is_read() {
     let stored = include_bytes!("state-v1.bin");
     let mut state = State::decode(Bytes::from_static(stored)).unwrap();
-    let names: Vec<&str> = state.catalog().nodes().map(|node| node.name.as_str()).collect();
+    let names: Vec<&str> = state
+        .catalog()
+        .nodes()
+        .map(|node| node.name.as_str())
+        .collect();
     assert_eq!(names, ["n1", "n2"]);
     assert_eq!(state.catalog().partition("logs-0001").unwrap().watermark, 3);
-    assert_eq!(**state.catalog().block("b").unwrap(), block("b", "logs-0001", 0, 3));
-    assert_eq!(State::decode(state.encode()).unwrap().encode(), state.encode());
-    let retry = state.apply(&command(flush("logs-0001", 0, 3, vec![block("b", "logs-0001", 0, 3)])));
+    assert_eq!(
+        **state.catalog().block("b").unwrap(),
+        block("b", "logs-0001", 0, 3)
+    );
+    assert_eq!(
+        State::decode(state.encode()).unwrap().encode(),
+        state.encode()
+    );
+    let retry = state.apply(&command(flush(
+        "logs-0001",
+        0,
+        3,
+        vec![block("b", "logs-0001", 0, 3)],
+    )));
     assert_eq!(retry.change, None, "its last flush is known");
 }

@@ -1,6 +1,8 @@
 //! Compiles function calls.
 
-use bonghwa_timeseries::plan::{Grid, Info, MapKind, Node, RangeCall, Read, Window, absent_labels, is_map};
+use bonghwa_timeseries::plan::{
+    Grid, Info, MapKind, Node, RangeCall, Read, Window, absent_labels, is_map,
+};
 use bonghwa_timeseries::{Error, Labels};
 
 use super::Compiler;
@@ -12,7 +14,12 @@ const SMOOTHED: [&str; 3] = ["delta", "increase", "rate"];
 
 impl Compiler<'_> {
     pub(super) fn call(&mut self, expr: &Expr, grid: Grid) -> Result<Node, Error> {
-        let Kind::Call { function, args, keep_names } = &expr.kind else {
+        let Kind::Call {
+            function,
+            args,
+            keep_names,
+        } = &expr.kind
+        else {
             return Err(Error::execution("expected a call"));
         };
         let function = *function;
@@ -22,12 +29,22 @@ impl Compiler<'_> {
         match function {
             Function::Timestamp if self.times(&args[0]) => {
                 let inner = args[0].unwrapped();
-                let Kind::Selector(selector) = &inner.kind else { return Err(Error::execution("expected a selector")) };
-                let leaf = self.leaf(selector, inner.span, grid, Read::Time, self.plan.params.lookback_ms)?;
+                let Kind::Selector(selector) = &inner.kind else {
+                    return Err(Error::execution("expected a selector"));
+                };
+                let leaf = self.leaf(
+                    selector,
+                    inner.span,
+                    grid,
+                    Read::Time,
+                    self.plan.params.lookback_ms,
+                )?;
                 self.plan.leaves[leaf].drop_name = !keep_names;
                 Ok(Node::Leaf(leaf))
             }
-            function if is_map(function) => self.map_call(function, args, *keep_names, expr.span, grid),
+            function if is_map(function) => {
+                self.map_call(function, args, *keep_names, expr.span, grid)
+            }
             Function::Vector => Ok(Node::Vector(Box::new(self.scalar(&args[0], grid)?))),
             Function::Absent => {
                 let labels = match &args[0].unwrapped().kind {
@@ -36,23 +53,42 @@ impl Compiler<'_> {
                 };
                 let node = self.vector(&args[0], grid)?;
                 let node = Box::new(self.any_series(node, args[0].span));
-                Ok(Node::Absent { labels, drop_name: false, node })
+                Ok(Node::Absent {
+                    labels,
+                    drop_name: false,
+                    node,
+                })
             }
             Function::LabelReplace | Function::LabelJoin => {
                 let node = Box::new(self.vector(&args[0], grid)?);
                 let texts = args[1..].iter().map(text).collect();
-                Ok(Node::Relabel { join: function == Function::LabelJoin, texts, node })
+                Ok(Node::Relabel {
+                    join: function == Function::LabelJoin,
+                    texts,
+                    node,
+                })
             }
-            Function::Sort | Function::SortDesc | Function::SortByLabel | Function::SortByLabelDesc => {
+            Function::Sort
+            | Function::SortDesc
+            | Function::SortByLabel
+            | Function::SortByLabelDesc => {
                 let node = Box::new(self.vector(&args[0], grid)?);
                 let labels = args[1..].iter().map(text).collect();
-                Ok(Node::Sort { function, labels, span: expr.span, node })
+                Ok(Node::Sort {
+                    function,
+                    labels,
+                    span: expr.span,
+                    node,
+                })
             }
-            Function::HistogramQuantile | Function::HistogramQuantiles | Function::HistogramFraction => {
-                self.ask(function, args, grid)
-            }
+            Function::HistogramQuantile
+            | Function::HistogramQuantiles
+            | Function::HistogramFraction => self.ask(function, args, grid),
             Function::Info => self.info(args, grid),
-            other => Err(Error::Execution(format!("{}() cannot be evaluated here", other.name()))),
+            other => Err(Error::Execution(format!(
+                "{}() cannot be evaluated here",
+                other.name()
+            ))),
         }
     }
 
@@ -69,23 +105,40 @@ impl Compiler<'_> {
         span: Span,
         grid: Grid,
     ) -> Result<Node, Error> {
-        let Some(first) = args.first() else { return Ok(Node::Now(function)) };
+        let Some(first) = args.first() else {
+            return Ok(Node::Now(function));
+        };
         let mut params = vec![];
         for arg in &args[1..] {
             params.push(self.scalar(arg, grid)?);
         }
         let node = self.vector(first, grid)?;
-        self.plan.map(MapKind::Function(function), params, keep, span, node, grid)
+        self.plan
+            .map(MapKind::Function(function), params, keep, span, node, grid)
     }
 
     /// Reduces a node to one series that has a value wherever any input series has one.
     fn any_series(&mut self, node: Node, span: Span) -> Node {
-        self.plan.aggregate(AggregateOp::Group, &Grouping::default(), None, (span, span), node)
+        self.plan.aggregate(
+            AggregateOp::Group,
+            &Grouping::default(),
+            None,
+            (span, span),
+            node,
+        )
     }
 
-    fn range_call(&mut self, function: Function, args: &[Expr], keep: bool, grid: Grid) -> Result<Node, Error> {
-        let range =
-            args.iter().find(|arg| arg.value_type() == Type::Matrix).ok_or_else(|| Error::execution("no range"))?;
+    fn range_call(
+        &mut self,
+        function: Function,
+        args: &[Expr],
+        keep: bool,
+        grid: Grid,
+    ) -> Result<Node, Error> {
+        let range = args
+            .iter()
+            .find(|arg| arg.value_type() == Type::Matrix)
+            .ok_or_else(|| Error::execution("no range"))?;
         let mut params = vec![];
         let mut param_span = range.span;
         for arg in args.iter().filter(|arg| arg.value_type() == Type::Scalar) {
@@ -94,7 +147,9 @@ impl Compiler<'_> {
         }
         let inner = range.unwrapped();
         let (widening, range_ms) = match &inner.kind {
-            Kind::Range { selector, range } => (selector.modifiers.widening, self.duration(range, false)?),
+            Kind::Range { selector, range } => {
+                (selector.modifiers.widening, self.duration(range, false)?)
+            }
             Kind::Subquery { range, .. } => (None, self.duration(range, false)?),
             _ => (None, 0),
         };
@@ -102,7 +157,14 @@ impl Compiler<'_> {
         let free = self.plan.free(&params, &grid)?;
         let arg_span = range.span;
         let steps = free.clone().unwrap_or_default();
-        let call = RangeCall { function, params: steps, range_ms, widening, arg_span, param_span };
+        let call = RangeCall {
+            function,
+            params: steps,
+            range_ms,
+            widening,
+            arg_span,
+            param_span,
+        };
         let drop_name = !keep && !call.keeps_name();
         let node = match (&inner.kind, free) {
             (Kind::Range { selector, .. }, Some(_)) => {
@@ -112,7 +174,13 @@ impl Compiler<'_> {
             }
             _ => {
                 let (source, window) = self.range_source(inner, grid)?;
-                Node::Range { call, params, window, source, keep_name: !drop_name }
+                Node::Range {
+                    call,
+                    params,
+                    window,
+                    source,
+                    keep_name: !drop_name,
+                }
             }
         };
         if function != Function::AbsentOverTime {
@@ -123,19 +191,35 @@ impl Compiler<'_> {
             _ => Labels::empty(),
         };
         let node = Box::new(self.any_series(node, range.span));
-        Ok(Node::Absent { labels, drop_name: true, node })
+        Ok(Node::Absent {
+            labels,
+            drop_name: true,
+            node,
+        })
     }
 
     fn ask(&mut self, function: Function, args: &[Expr], grid: Grid) -> Result<Node, Error> {
-        let vector =
-            args.iter().find(|arg| arg.value_type() == Type::Vector).ok_or_else(|| Error::execution("no vector"))?;
-        let label = args.iter().find(|arg| arg.value_type() == Type::String).map(text).unwrap_or_default();
+        let vector = args
+            .iter()
+            .find(|arg| arg.value_type() == Type::Vector)
+            .ok_or_else(|| Error::execution("no vector"))?;
+        let label = args
+            .iter()
+            .find(|arg| arg.value_type() == Type::String)
+            .map(text)
+            .unwrap_or_default();
         let mut params = vec![];
         for arg in args.iter().filter(|arg| arg.value_type() == Type::Scalar) {
             params.push((self.scalar(arg, grid)?, arg.span));
         }
         let node = Box::new(self.vector(vector, grid)?);
-        Ok(Node::Ask { function, label, params, span: vector.span, node })
+        Ok(Node::Ask {
+            function,
+            label,
+            params,
+            span: vector.span,
+            node,
+        })
     }
 
     fn info(&mut self, args: &[Expr], grid: Grid) -> Result<Node, Error> {
@@ -147,9 +231,17 @@ impl Compiler<'_> {
         let info = Info::new(&matchers);
         let (at, offset) = self.reference(&args[0])?;
         let before = self.plan.params.lookback_ms;
-        let window = Window { grid, at, offset, before, after: 0 };
+        let window = Window {
+            grid,
+            at,
+            offset,
+            before,
+            after: 0,
+        };
         let span = args.get(1).unwrap_or(&args[0]).span;
-        let leaf = self.plan.add_leaf(info.matchers(), span, window, Read::InfoTime, before);
+        let leaf = self
+            .plan
+            .add_leaf(info.matchers(), span, window, Read::InfoTime, before);
         Ok(Node::Info { info, leaf, node })
     }
 }
@@ -172,18 +264,25 @@ impl Reference {
 }
 
 impl Compiler<'_> {
-    /// Returns the `@` time and offset at which `info()` reads info series. If all selectors in `expr` have the same
-    /// `@` and offset, it uses those. Otherwise it reads at the time of each step.
+    /// Returns the `@` time and offset at which `info()` reads info series. If all selectors in
+    /// `expr` have the same `@` and offset, it uses those. Otherwise it reads at the time of each
+    /// step.
     fn reference(&self, expr: &Expr) -> Result<(Option<i64>, i64), Error> {
         let (mut found, mut free) = (vec![], false);
         self.references(expr, &mut vec![], &mut found, &mut free)?;
-        let Some(first) = found.first().copied() else { return Ok((None, 0)) };
+        let Some(first) = found.first().copied() else {
+            return Ok((None, 0));
+        };
         let uniform = !free && found.iter().all(|other| first.same(*other));
-        Ok(if uniform { (first.at, first.offset) } else { (None, 0) })
+        Ok(if uniform {
+            (first.at, first.offset)
+        } else {
+            (None, 0)
+        })
     }
 
-    /// Collects the times at which an expression's selectors are evaluated. Sets `free` if the expression includes a
-    /// vector that comes from no selector, such as `vector(1)`.
+    /// Collects the times at which an expression's selectors are evaluated. Sets `free` if the
+    /// expression includes a vector that comes from no selector, such as `vector(1)`.
     fn references(
         &self,
         expr: &Expr,
@@ -196,7 +295,10 @@ impl Compiler<'_> {
         }
         if let Kind::Selector(selector) | Kind::Range { selector, .. } = &expr.kind {
             let shift = self.shift(&selector.modifiers)?;
-            let mut reference = Reference { at: shift.at, offset: shift.offset };
+            let mut reference = Reference {
+                at: shift.at,
+                offset: shift.offset,
+            };
             for outer in around.iter().rev() {
                 if reference.at.is_some() {
                     break;
@@ -207,13 +309,29 @@ impl Compiler<'_> {
             found.push(reference);
             return Ok(true);
         }
-        let subquery =
-            if let Kind::Subquery { modifiers, .. } = &expr.kind { Some(self.shift(modifiers)?) } else { None };
-        around.extend(subquery.map(|shift| Reference { at: shift.at, offset: shift.offset }));
+        let subquery = if let Kind::Subquery { modifiers, .. } = &expr.kind {
+            Some(self.shift(modifiers)?)
+        } else {
+            None
+        };
+        around.extend(subquery.map(|shift| Reference {
+            at: shift.at,
+            offset: shift.offset,
+        }));
         let mut any = false;
         // For a nested `info`, only the first argument counts.
-        let inner_info = matches!(&expr.kind, Kind::Call { function: Function::Info, .. });
-        for child in expr.children().into_iter().take(if inner_info { 1 } else { usize::MAX }) {
+        let inner_info = matches!(
+            &expr.kind,
+            Kind::Call {
+                function: Function::Info,
+                ..
+            }
+        );
+        for child in expr
+            .children()
+            .into_iter()
+            .take(if inner_info { 1 } else { usize::MAX })
+        {
             any |= self.references(child, around, found, free)?;
         }
         if subquery.is_some() {
@@ -225,7 +343,11 @@ impl Compiler<'_> {
 }
 
 fn text(arg: &Expr) -> String {
-    if let Kind::String(text) = &arg.unwrapped().kind { text.clone() } else { String::new() }
+    if let Kind::String(text) = &arg.unwrapped().kind {
+        text.clone()
+    } else {
+        String::new()
+    }
 }
 
 fn check_widening(function: Function, widening: Option<Widening>) -> Result<(), Error> {
@@ -238,5 +360,8 @@ fn check_widening(function: Function, widening: Option<Widening>) -> Result<(), 
         return Ok(());
     }
     let allowed = allowed.join(", ");
-    Err(Error::Execution(format!("{name} modifier can only be used with: {allowed} - not with {}", function.name())))
+    Err(Error::Execution(format!(
+        "{name} modifier can only be used with: {allowed} - not with {}",
+        function.name()
+    )))
 }

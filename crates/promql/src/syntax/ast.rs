@@ -3,7 +3,9 @@
 use bonghwa_timeseries::Matcher;
 
 use super::Span;
-pub use bonghwa_timeseries::{AggregateOp, BinaryOp, Card, Function, Grouping, Matching, Type, Widening};
+pub use bonghwa_timeseries::{
+    AggregateOp, BinaryOp, Card, Function, Grouping, Matching, Type, Widening,
+};
 
 /// An expression and its position in the query.
 #[derive(Clone, Debug)]
@@ -74,7 +76,8 @@ pub enum Kind {
         left: Box<Expr>,
         /// Right operand.
         right: Box<Expr>,
-        /// Whether the `bool` modifier is set, which makes a comparison return 0 or 1 instead of filtering.
+        /// Whether the `bool` modifier is set, which makes a comparison return 0 or 1 instead of
+        /// filtering.
         return_bool: bool,
         /// How the series of two vectors are matched.
         matching: Matching,
@@ -125,8 +128,8 @@ pub enum At {
     End,
 }
 
-/// The duration of a range, subquery step or offset. Arithmetic in it is evaluated once the query's step and time range
-/// are known.
+/// The duration of a range, subquery step or offset. Arithmetic in it is evaluated once the query's
+/// step and time range are known.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Duration {
     /// A literal duration, in seconds.
@@ -159,8 +162,8 @@ impl Expr {
             Kind::Range { .. } | Kind::Subquery { .. } => Type::Matrix,
             Kind::Call { function, .. } => function.signature().returns,
             Kind::Binary { left, right, .. } => {
-                // In a chain such as `a + b + c`, the left operand holds most of the chain. So check the right one
-                // first.
+                // In a chain such as `a + b + c`, the left operand holds most of the chain. So
+                // check the right one first.
                 if right.value_type() == Type::Scalar && left.value_type() == Type::Scalar {
                     Type::Scalar
                 } else {
@@ -183,10 +186,16 @@ impl Expr {
     /// Returns the direct subexpressions.
     pub fn children(&self) -> Vec<&Self> {
         match &self.kind {
-            Kind::Number { .. } | Kind::String(_) | Kind::Selector(_) | Kind::Range { .. } => vec![],
-            Kind::Subquery { expr, .. } | Kind::Unary { expr, .. } | Kind::Paren(expr) => vec![expr],
+            Kind::Number { .. } | Kind::String(_) | Kind::Selector(_) | Kind::Range { .. } => {
+                vec![]
+            }
+            Kind::Subquery { expr, .. } | Kind::Unary { expr, .. } | Kind::Paren(expr) => {
+                vec![expr]
+            }
             Kind::Call { args, .. } => args.iter().collect(),
-            Kind::Aggregate { param, expr, .. } => param.iter().map(|p| &**p).chain([&**expr]).collect(),
+            Kind::Aggregate { param, expr, .. } => {
+                param.iter().map(|p| &**p).chain([&**expr]).collect()
+            }
             Kind::Binary { left, right, .. } => vec![left, right],
         }
     }

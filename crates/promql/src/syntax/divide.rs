@@ -6,10 +6,12 @@ use super::ast::{AggregateOp, BinaryOp, Duration, Expr, Grouping, Kind, Modifier
 use super::{Query, Type};
 
 impl Query {
-    /// Returns whether each step's result is independent of the other steps. False if the query uses its own start, end
-    /// or length, sorts, or has an operation that looks at all steps at once.
+    /// Returns whether each step's result is independent of the other steps. False if the query
+    /// uses its own start, end or length, sorts, or has an operation that looks at all steps at
+    /// once.
     ///
-    /// Splitting the time range does not hide errors. If any step fails, the whole query still fails.
+    /// Splitting the time range does not hide errors. If any step fails, the whole query still
+    /// fails.
     pub fn is_divisible(&self) -> bool {
         let mut divisible = true;
         self.expr().walk(&mut |expr| divisible &= is_local(expr));
@@ -21,28 +23,61 @@ impl Query {
 fn is_local(expr: &Expr) -> bool {
     match &expr.kind {
         Kind::Selector(selector) => is_fixed(&selector.modifiers),
-        Kind::Range { selector, range } => is_fixed(&selector.modifiers) && is_constant_length(range),
-        Kind::Subquery { range, step, modifiers, .. } => {
-            is_fixed(modifiers) && is_constant_length(range) && step.as_ref().is_none_or(is_constant_length)
+        Kind::Range { selector, range } => {
+            is_fixed(&selector.modifiers) && is_constant_length(range)
+        }
+        Kind::Subquery {
+            range,
+            step,
+            modifiers,
+            ..
+        } => {
+            is_fixed(modifiers)
+                && is_constant_length(range)
+                && step.as_ref().is_none_or(is_constant_length)
         }
         Kind::Call { function, args, .. } => match function {
             Function::Start | Function::End | Function::Range | Function::Step => false,
             // A result is sorted only if it has a single step.
-            Function::Sort | Function::SortDesc | Function::SortByLabel | Function::SortByLabelDesc => false,
-            Function::HistogramQuantiles => args.iter().filter(|arg| arg.value_type() == Type::Scalar).all(is_constant),
-            // Changing labels can merge two series. One of them may keep its metric name while the other loses it.
+            Function::Sort
+            | Function::SortDesc
+            | Function::SortByLabel
+            | Function::SortByLabelDesc => false,
+            Function::HistogramQuantiles => args
+                .iter()
+                .filter(|arg| arg.value_type() == Type::Scalar)
+                .all(is_constant),
+            // Changing labels can merge two series. One of them may keep its metric name while the
+            // other loses it.
             Function::LabelReplace | Function::LabelJoin => {
                 !matches!(args.get(1).map(|to| &to.unwrapped().kind), Some(Kind::String(to)) if is_metadata(to))
             }
             _ => true,
         },
-        Kind::Aggregate { op, param, grouping, .. } => {
+        Kind::Aggregate {
+            op,
+            param,
+            grouping,
+            ..
+        } => {
             // These operators validate their parameter over all steps at once.
-            let selects =
-                matches!(op, AggregateOp::Topk | AggregateOp::Bottomk | AggregateOp::Limitk | AggregateOp::LimitRatio);
-            (!selects || param.as_ref().is_some_and(|param| is_constant(param))) && !names_metrics(grouping)
+            let selects = matches!(
+                op,
+                AggregateOp::Topk
+                    | AggregateOp::Bottomk
+                    | AggregateOp::Limitk
+                    | AggregateOp::LimitRatio
+            );
+            (!selects || param.as_ref().is_some_and(|param| is_constant(param)))
+                && !names_metrics(grouping)
         }
-        Kind::Binary { op, left, right, matching, .. } => {
+        Kind::Binary {
+            op,
+            left,
+            right,
+            matching,
+            ..
+        } => {
             let fills = matching.fill_left.is_some() || matching.fill_right.is_some();
             let by_all_steps = *op == BinaryOp::Default || fills;
             let mixes = *op == BinaryOp::Or && Names::of(left).and(Names::of(right)).is_mixed();
@@ -52,7 +87,8 @@ fn is_local(expr: &Expr) -> bool {
     }
 }
 
-/// Returns whether the modifiers have no `@`, and no offset that depends on the length of the query's time range.
+/// Returns whether the modifiers have no `@`, and no offset that depends on the length of the
+/// query's time range.
 fn is_fixed(modifiers: &Modifiers) -> bool {
     modifiers.at.is_none() && modifiers.offset.as_ref().is_none_or(is_constant_length)
 }
@@ -62,7 +98,9 @@ fn is_constant_length(duration: &Duration) -> bool {
     match duration {
         Duration::Literal(_) | Duration::Step => true,
         Duration::Range => false,
-        Duration::Negate(inner) | Duration::Plus(inner) | Duration::Paren(inner) => is_constant_length(inner),
+        Duration::Negate(inner) | Duration::Plus(inner) | Duration::Paren(inner) => {
+            is_constant_length(inner)
+        }
         Duration::Arithmetic(_, a, b) | Duration::MinOf(a, b) | Duration::MaxOf(a, b) => {
             is_constant_length(a) && is_constant_length(b)
         }
@@ -77,14 +115,15 @@ fn is_constant(expr: &Expr) -> bool {
     }
 }
 
-/// Returns whether a `by` clause lists the metric's name, type or unit. Functions such as `rate` remove these labels.
-/// If one series of a group loses them, the whole group loses them at every step.
+/// Returns whether a `by` clause lists the metric's name, type or unit. Functions such as `rate`
+/// remove these labels. If one series of a group loses them, the whole group loses them at every
+/// step.
 fn names_metrics(grouping: &Grouping) -> bool {
     !grouping.without && grouping.labels.iter().any(|label| is_metadata(label))
 }
 
-/// Says whether an expression's series keep their metric names in the final answer. Two series with equal labels become
-/// one series. The earlier of the two decides whether it keeps its name.
+/// Says whether an expression's series keep their metric names in the final answer. Two series with
+/// equal labels become one series. The earlier of the two decides whether it keeps its name.
 #[derive(Clone, Copy, Default)]
 struct Names {
     /// Some series keep their name.
@@ -94,20 +133,34 @@ struct Names {
 }
 
 impl Names {
-    const KEPT: Self = Self { kept: true, dropped: false };
-    const DROPPED: Self = Self { kept: false, dropped: true };
+    const KEPT: Self = Self {
+        kept: true,
+        dropped: false,
+    };
+    const DROPPED: Self = Self {
+        kept: false,
+        dropped: true,
+    };
 
     fn and(self, other: Self) -> Self {
-        Self { kept: self.kept || other.kept, dropped: self.dropped || other.dropped }
+        Self {
+            kept: self.kept || other.kept,
+            dropped: self.dropped || other.dropped,
+        }
     }
 
     fn is_mixed(self) -> bool {
         self.kept && self.dropped
     }
 
-    /// Returns which series still have their names after a function that removes metric names, such as `rate`.
+    /// Returns which series still have their names after a function that removes metric names, such
+    /// as `rate`.
     fn lost(self) -> Self {
-        if self.kept || self.dropped { Self::DROPPED } else { Self::default() }
+        if self.kept || self.dropped {
+            Self::DROPPED
+        } else {
+            Self::default()
+        }
     }
 
     fn of(expr: &Expr) -> Self {
@@ -122,20 +175,40 @@ impl Names {
                     Self::of(expr)
                 }
             }
-            Kind::Call { function, args, keep_names } => Self::of_call(*function, args, *keep_names),
-            Kind::Aggregate { op, expr, param, .. } => match op {
-                AggregateOp::Topk | AggregateOp::Bottomk | AggregateOp::Limitk | AggregateOp::LimitRatio => {
-                    Self::of(expr)
+            Kind::Call {
+                function,
+                args,
+                keep_names,
+            } => Self::of_call(*function, args, *keep_names),
+            Kind::Aggregate {
+                op, expr, param, ..
+            } => match op {
+                AggregateOp::Topk
+                | AggregateOp::Bottomk
+                | AggregateOp::Limitk
+                | AggregateOp::LimitRatio => Self::of(expr),
+                AggregateOp::CountValues => {
+                    match param.as_ref().map(|param| &param.unwrapped().kind) {
+                        Some(Kind::String(label)) if label != METRIC_NAME => Self::default(),
+                        _ => Self::KEPT,
+                    }
                 }
-                AggregateOp::CountValues => match param.as_ref().map(|param| &param.unwrapped().kind) {
-                    Some(Kind::String(label)) if label != METRIC_NAME => Self::default(),
-                    _ => Self::KEPT,
-                },
                 _ => Self::default(),
             },
-            Kind::Binary { op, left, right, return_bool, keep_names, .. } => {
+            Kind::Binary {
+                op,
+                left,
+                right,
+                return_bool,
+                keep_names,
+                ..
+            } => {
                 let both = Self::of(left).and(Self::of(right));
-                if !*keep_names && (*return_bool || op.changes_metric()) { both.lost() } else { both }
+                if !*keep_names && (*return_bool || op.changes_metric()) {
+                    both.lost()
+                } else {
+                    both
+                }
             }
         }
     }
@@ -144,7 +217,10 @@ impl Names {
         let inner = args.iter().map(Self::of).fold(Self::default(), Self::and);
         match function {
             Function::Absent | Function::AbsentOverTime | Function::Vector => Self::default(),
-            Function::LabelReplace | Function::LabelJoin | Function::LastOverTime | Function::FirstOverTime => inner,
+            Function::LabelReplace
+            | Function::LabelJoin
+            | Function::LastOverTime
+            | Function::FirstOverTime => inner,
             Function::Info => inner,
             _ if keep_names => inner,
             _ => inner.lost(),

@@ -13,44 +13,73 @@ const MAX_SECONDS: f64 = 9_223_372_036.0;
 
 impl Parser<'_> {
     /// Parses a duration in brackets, where any arithmetic is allowed.
-    pub(super) fn duration(&mut self, context: &str, expected: &str) -> Result<Duration, ParseError> {
+    pub(super) fn duration(
+        &mut self,
+        context: &str,
+        expected: &str,
+    ) -> Result<Duration, ParseError> {
         self.duration_sum(0, context, expected)
     }
 
-    /// Parses the duration of an `offset`. Arithmetic needs parentheses, so that `foo offset 5m ^ 2` squares `foo`.
+    /// Parses the duration of an `offset`. Arithmetic needs parentheses, so that
+    /// `foo offset 5m ^ 2` squares `foo`.
     pub(super) fn offset_duration(&mut self) -> Result<Duration, ParseError> {
         self.duration_operand(true, "offset", "number, duration, step(), or range()")
     }
 
     /// Parses a duration that must be greater than 0.
-    pub(super) fn positive(&mut self, context: &str, expected: &str) -> Result<Duration, ParseError> {
+    pub(super) fn positive(
+        &mut self,
+        context: &str,
+        expected: &str,
+    ) -> Result<Duration, ParseError> {
         let start = self.peek().span;
         let duration = self.duration(context, expected)?;
         match duration {
-            Duration::Literal(seconds) if seconds <= 0.0 => {
-                Err(self.error(start.to(self.last_span()), "duration must be greater than 0"))
-            }
+            Duration::Literal(seconds) if seconds <= 0.0 => Err(self.error(
+                start.to(self.last_span()),
+                "duration must be greater than 0",
+            )),
             other => Ok(other),
         }
     }
 
-    fn duration_sum(&mut self, least: u8, context: &str, expected: &str) -> Result<Duration, ParseError> {
+    fn duration_sum(
+        &mut self,
+        least: u8,
+        context: &str,
+        expected: &str,
+    ) -> Result<Duration, ParseError> {
         self.enter()?;
         let mut left = self.duration_operand(false, context, expected)?;
         // As in `expr`, each operator in a chain makes the syntax tree one level deeper.
         let mut links = 0;
         loop {
             let token = self.peek();
-            let op = if token.kind == TokenKind::Symbol { BinaryOp::find(token.text) } else { None };
-            let Some(op) = op.filter(|op| op.changes_metric() && op.precedence() > least) else { break };
+            let op = if token.kind == TokenKind::Symbol {
+                BinaryOp::find(token.text)
+            } else {
+                None
+            };
+            let Some(op) = op.filter(|op| op.changes_metric() && op.precedence() > least) else {
+                break;
+            };
             self.take();
             links += 1;
             self.enter()?;
             // `^` is right-associative.
-            let binding = if op == BinaryOp::Pow { op.precedence() - 1 } else { op.precedence() };
+            let binding = if op == BinaryOp::Pow {
+                op.precedence() - 1
+            } else {
+                op.precedence()
+            };
             let right = self.duration_sum(binding, context, expected)?;
             if right == Duration::Literal(0.0) && matches!(op, BinaryOp::Div | BinaryOp::Mod) {
-                let what = if op == BinaryOp::Div { "division by zero" } else { "modulo by zero" };
+                let what = if op == BinaryOp::Div {
+                    "division by zero"
+                } else {
+                    "modulo by zero"
+                };
                 return Err(self.error(token.span, what));
             }
             left = Duration::Arithmetic(op, Box::new(left), Box::new(right));
@@ -59,7 +88,12 @@ impl Parser<'_> {
         Ok(left)
     }
 
-    fn duration_operand(&mut self, offset: bool, context: &str, expected: &str) -> Result<Duration, ParseError> {
+    fn duration_operand(
+        &mut self,
+        offset: bool,
+        context: &str,
+        expected: &str,
+    ) -> Result<Duration, ParseError> {
         let token = self.peek();
         match (token.kind, token.text) {
             (TokenKind::Number | TokenKind::Duration, _) => {
@@ -78,7 +112,9 @@ impl Parser<'_> {
                 };
                 self.leave();
                 match inner {
-                    Duration::Literal(seconds) => self.in_range(if negative { -seconds } else { seconds }, token.span),
+                    Duration::Literal(seconds) => {
+                        self.in_range(if negative { -seconds } else { seconds }, token.span)
+                    }
                     other if negative => Ok(Duration::Negate(Box::new(other))),
                     other => Ok(Duration::Plus(Box::new(other))),
                 }
@@ -89,12 +125,19 @@ impl Parser<'_> {
                 self.expect(")", context)?;
                 Ok(Duration::Paren(Box::new(inner)))
             }
-            (TokenKind::Word, word) => self.duration_word(&word.to_ascii_lowercase(), context, expected),
+            (TokenKind::Word, word) => {
+                self.duration_word(&word.to_ascii_lowercase(), context, expected)
+            }
             _ => Err(self.unexpected(context, expected)),
         }
     }
 
-    fn duration_word(&mut self, word: &str, context: &str, expected: &str) -> Result<Duration, ParseError> {
+    fn duration_word(
+        &mut self,
+        word: &str,
+        context: &str,
+        expected: &str,
+    ) -> Result<Duration, ParseError> {
         if !matches!(word, "step" | "range" | "min_of" | "max_of") {
             return Err(self.unexpected(context, expected));
         }
@@ -107,7 +150,11 @@ impl Parser<'_> {
                 let left = Box::new(self.duration(context, expected)?);
                 self.expect(",", context)?;
                 let right = Box::new(self.duration(context, expected)?);
-                if word == "min_of" { Duration::MinOf(left, right) } else { Duration::MaxOf(left, right) }
+                if word == "min_of" {
+                    Duration::MinOf(left, right)
+                } else {
+                    Duration::MaxOf(left, right)
+                }
             }
         };
         self.expect(")", context)?;
@@ -130,13 +177,19 @@ impl Parser<'_> {
                 Err(message) => Err(self.error(token.span, message)),
             };
         }
-        parse_number(token.text).ok_or_else(|| self.error(token.span, format!("error parsing number: {}", token.text)))
+        parse_number(token.text)
+            .ok_or_else(|| self.error(token.span, format!("error parsing number: {}", token.text)))
     }
 }
 
 impl Duration {
     /// Evaluates the duration to milliseconds, given the step and range of the query.
-    pub(crate) fn to_ms(&self, step_ms: i64, range_ms: i64, may_be_negative: bool) -> Result<i64, String> {
+    pub(crate) fn to_ms(
+        &self,
+        step_ms: i64,
+        range_ms: i64,
+        may_be_negative: bool,
+    ) -> Result<i64, String> {
         let seconds = self.evaluate(step_ms as f64 / 1000.0, range_ms as f64 / 1000.0)?;
         if !seconds.is_finite() {
             return Err("duration is NaN or infinite".into());
@@ -147,10 +200,14 @@ impl Duration {
         if seconds.abs() > MAX_SECONDS {
             return Err("duration is out of range".into());
         }
-        // Round a literal such as `1.1`, because floats cannot hold it exactly. Truncate the result of arithmetic, as
-        // Prometheus does.
+        // Round a literal such as `1.1`, because floats cannot hold it exactly. Truncate the result
+        // of arithmetic, as Prometheus does.
         let ms = seconds * 1000.0;
-        Ok(if matches!(self, Self::Literal(_)) { ms.round() } else { ms.trunc() } as i64)
+        Ok(if matches!(self, Self::Literal(_)) {
+            ms.round()
+        } else {
+            ms.trunc()
+        } as i64)
     }
 
     fn evaluate(&self, step: f64, range: f64) -> Result<f64, String> {

@@ -7,7 +7,9 @@ use super::print::{literal_ms, number};
 
 pub(super) fn to_json(expr: &Expr) -> Value {
     match &expr.kind {
-        Kind::Number { value, duration } => json!({"type": "numberLiteral", "val": number(*value, *duration)}),
+        Kind::Number { value, duration } => {
+            json!({"type": "numberLiteral", "val": number(*value, *duration)})
+        }
         Kind::String(text) => json!({"type": "stringLiteral", "val": text}),
         Kind::Selector(selector) => Value::Object(selector_json("vectorSelector", selector)),
         Kind::Range { selector, range } => {
@@ -15,7 +17,12 @@ pub(super) fn to_json(expr: &Expr) -> Value {
             duration(&mut node, "range", Some(range));
             Value::Object(node)
         }
-        Kind::Subquery { expr, range, step, modifiers } => {
+        Kind::Subquery {
+            expr,
+            range,
+            step,
+            modifiers,
+        } => {
             let mut node = Map::new();
             node.insert("type".into(), "subquery".into());
             node.insert("expr".into(), to_json(expr));
@@ -24,7 +31,11 @@ pub(super) fn to_json(expr: &Expr) -> Value {
             shifts(&mut node, modifiers);
             Value::Object(node)
         }
-        Kind::Call { function, args, keep_names } => {
+        Kind::Call {
+            function,
+            args,
+            keep_names,
+        } => {
             let signature = function.signature();
             let types: Vec<&str> = signature.args.iter().map(|t| t.json_name()).collect();
             let mut node = json!({
@@ -40,7 +51,12 @@ pub(super) fn to_json(expr: &Expr) -> Value {
             }
             node
         }
-        Kind::Aggregate { op, param, expr, grouping } => {
+        Kind::Aggregate {
+            op,
+            param,
+            expr,
+            grouping,
+        } => {
             let node = json!({
                 "type": "aggregation", "op": op.as_str(), "expr": null, "param": null,
                 "grouping": grouping.labels, "without": grouping.without,
@@ -49,8 +65,17 @@ pub(super) fn to_json(expr: &Expr) -> Value {
             node["param"] = param.as_deref().map_or(Value::Null, to_json);
             node
         }
-        Kind::Binary { op, left, right, return_bool, matching, keep_names } => {
-            let vectors = [left, right].iter().all(|e| e.value_type() == super::Type::Vector);
+        Kind::Binary {
+            op,
+            left,
+            right,
+            return_bool,
+            matching,
+            keep_names,
+        } => {
+            let vectors = [left, right]
+                .iter()
+                .all(|e| e.value_type() == super::Type::Vector);
             let mut node = json!({
                 "type": "binaryExpr",
                 "op": op.as_str(),
@@ -65,15 +90,16 @@ pub(super) fn to_json(expr: &Expr) -> Value {
             }
             node
         }
-        Kind::Unary { negative, expr } => {
-            around(json!({"type": "unaryExpr", "op": if *negative { "-" } else { "+" }}), expr)
-        }
+        Kind::Unary { negative, expr } => around(
+            json!({"type": "unaryExpr", "op": if *negative { "-" } else { "+" }}),
+            expr,
+        ),
         Kind::Paren(inner) => around(json!({"type": "parenExpr"}), inner),
     }
 }
 
-/// Adds the inner expression to a JSON object. The macro `json!` would copy it at every level, which is slow for a
-/// deeply nested query.
+/// Adds the inner expression to a JSON object. The macro `json!` would copy it at every level,
+/// which is slow for a deeply nested query.
 fn around(mut node: Value, inner: &Expr) -> Value {
     node["expr"] = to_json(inner);
     node
@@ -82,8 +108,14 @@ fn around(mut node: Value, inner: &Expr) -> Value {
 fn selector_json(kind: &str, selector: &Selector) -> Map<String, Value> {
     let mut node = Map::new();
     node.insert("type".into(), kind.into());
-    node.insert("name".into(), selector.name.clone().unwrap_or_default().into());
-    let matchers = selector.matchers.iter().map(|m| json!({"name": m.name, "value": m.value, "type": m.op.as_str()}));
+    node.insert(
+        "name".into(),
+        selector.name.clone().unwrap_or_default().into(),
+    );
+    let matchers = selector
+        .matchers
+        .iter()
+        .map(|m| json!({"name": m.name, "value": m.value, "type": m.op.as_str()}));
     node.insert("matchers".into(), matchers.collect());
     shifts(&mut node, &selector.modifiers);
     if let Some(widening) = selector.modifiers.widening {
@@ -104,7 +136,8 @@ fn shifts(node: &mut Map<String, Value>, modifiers: &Modifiers) {
     node.insert("startOrEnd".into(), edge.into());
 }
 
-/// Writes a duration in milliseconds. Arithmetic is added as text, because it has no value before the query runs.
+/// Writes a duration in milliseconds. Arithmetic is added as text, because it has no value before
+/// the query runs.
 fn duration(node: &mut Map<String, Value>, name: &str, duration: Option<&Duration>) {
     let ms = match duration {
         Some(Duration::Literal(seconds)) => literal_ms(*seconds),

@@ -34,7 +34,9 @@ impl Token<'_> {
             TokenKind::Number => "number",
             TokenKind::Duration => "duration",
             TokenKind::String => "string",
-            TokenKind::Word if super::parser::is_keyword(self.text) => return format!("<{}>", self.text),
+            TokenKind::Word if super::parser::is_keyword(self.text) => {
+                return format!("<{}>", self.text);
+            }
             TokenKind::Word => "identifier",
             TokenKind::Symbol => match self.text {
                 "(" => "left parenthesis",
@@ -49,19 +51,31 @@ impl Token<'_> {
                 operator => return format!("<op:{operator}>"),
             },
         };
-        if what == "\"=\"" { what.into() } else { format!("{what} {:?}", self.text) }
+        if what == "\"=\"" {
+            what.into()
+        } else {
+            format!("{what} {:?}", self.text)
+        }
     }
 }
 
-/// The operators and punctuation. Two-character symbols come first, so that the longest symbol matches.
+/// The operators and punctuation. Two-character symbols come first, so that the longest symbol
+/// matches.
 const SYMBOLS: [&str; 25] = [
-    "==", "!=", "=~", "!~", ">=", "<=", ">/", "</", "+", "-", "*", "/", "%", "^", "=", ">", "<", "(", ")", "{", "}",
-    "[", "]", ",", "@",
+    "==", "!=", "=~", "!~", ">=", "<=", ">/", "</", "+", "-", "*", "/", "%", "^", "=", ">", "<",
+    "(", ")", "{", "}", "[", "]", ",", "@",
 ];
 
 /// Splits a query into tokens. The last token is [`TokenKind::End`].
 pub(super) fn tokens(text: &str) -> Result<Vec<Token<'_>>, ParseError> {
-    let mut lexer = Lexer { text, at: 0, braces: false, brackets: false, parens: 0, tokens: vec![] };
+    let mut lexer = Lexer {
+        text,
+        at: 0,
+        braces: false,
+        brackets: false,
+        parens: 0,
+        tokens: vec![],
+    };
     while lexer.next()? {}
     Ok(lexer.tokens)
 }
@@ -86,7 +100,11 @@ impl<'a> Lexer<'a> {
 
     fn push(&mut self, kind: TokenKind, length: usize) {
         let span = Span::new(self.at, self.at + length);
-        self.tokens.push(Token { kind, text: &self.text[span.start..span.end], span });
+        self.tokens.push(Token {
+            kind,
+            text: &self.text[span.start..span.end],
+            span,
+        });
         self.at = span.end;
     }
 
@@ -108,9 +126,19 @@ impl<'a> Lexer<'a> {
             let colon = self.braces || self.brackets;
             let length = rest.find(|c| !is_name_part(c, colon)).unwrap_or(rest.len());
             let word = &rest[..length];
-            let number = !self.braces && ["inf", "nan"].iter().any(|n| word.eq_ignore_ascii_case(n));
-            self.push(if number { TokenKind::Number } else { TokenKind::Word }, word.len());
-        } else if first.is_ascii_digit() || first == '.' && rest[1..].starts_with(|c: char| c.is_ascii_digit()) {
+            let number =
+                !self.braces && ["inf", "nan"].iter().any(|n| word.eq_ignore_ascii_case(n));
+            self.push(
+                if number {
+                    TokenKind::Number
+                } else {
+                    TokenKind::Word
+                },
+                word.len(),
+            );
+        } else if first.is_ascii_digit()
+            || first == '.' && rest[1..].starts_with(|c: char| c.is_ascii_digit())
+        {
             self.number()?;
         } else {
             self.symbol(first)?;
@@ -144,7 +172,11 @@ impl<'a> Lexer<'a> {
                 _ => {}
             }
         }
-        let what = if quote == '`' { "unterminated raw string" } else { "unterminated quoted string" };
+        let what = if quote == '`' {
+            "unterminated raw string"
+        } else {
+            "unterminated quoted string"
+        };
         Err(self.error(self.at, what))
     }
 
@@ -152,14 +184,20 @@ impl<'a> Lexer<'a> {
     fn number(&mut self) -> Result<(), ParseError> {
         let rest = self.rest();
         let (number, duration) = (number_length(rest), duration_length(rest));
-        let ends = |length: usize| !rest[length..].starts_with(|c: char| c.is_alphanumeric() || c == '_');
+        let ends =
+            |length: usize| !rest[length..].starts_with(|c: char| c.is_alphanumeric() || c == '_');
         if number > 0 && ends(number) {
             self.push(TokenKind::Number, number);
         } else if duration > 0 && ends(duration) {
             self.push(TokenKind::Duration, duration);
         } else {
-            let length = rest.find(|c: char| !c.is_alphanumeric() && c != '_' && c != '.').unwrap_or(rest.len());
-            return Err(self.error(self.at, format!("bad number or duration syntax: {:?}", &rest[..length])));
+            let length = rest
+                .find(|c: char| !c.is_alphanumeric() && c != '_' && c != '.')
+                .unwrap_or(rest.len());
+            return Err(self.error(
+                self.at,
+                format!("bad number or duration syntax: {:?}", &rest[..length]),
+            ));
         }
         Ok(())
     }
@@ -177,8 +215,14 @@ impl<'a> Lexer<'a> {
             let place = if self.braces { " inside braces" } else { "" };
             return Err(match first {
                 '!' => {
-                    let after = rest.chars().nth(1).map_or("end of input".into(), |c| format!("'{c}'"));
-                    self.error(self.at, format!("unexpected character after '!'{place}: {after}"))
+                    let after = rest
+                        .chars()
+                        .nth(1)
+                        .map_or("end of input".into(), |c| format!("'{c}'"));
+                    self.error(
+                        self.at,
+                        format!("unexpected character after '!'{place}: {after}"),
+                    )
                 }
                 other => self.error(self.at, format!("unexpected character{place}: '{other}'")),
             });
@@ -190,13 +234,20 @@ impl<'a> Lexer<'a> {
             "}" => self.braces = false,
             "[" if self.brackets => return Err(self.error(self.at, "unexpected left bracket '['")),
             "[" => self.brackets = true,
-            "]" if !self.brackets => return Err(self.error(self.at, "unexpected right bracket ']'")),
+            "]" if !self.brackets => {
+                return Err(self.error(self.at, "unexpected right bracket ']'"));
+            }
             "]" => self.brackets = false,
             "(" => self.parens += 1,
-            ")" if self.parens == 0 => return Err(self.error(self.at, "unexpected right parenthesis ')'")),
+            ")" if self.parens == 0 => {
+                return Err(self.error(self.at, "unexpected right parenthesis ')'"));
+            }
             ")" => self.parens -= 1,
             other if self.braces && !["=", "!=", "=~", "!~", ","].contains(&other) => {
-                return Err(self.error(self.at, format!("unexpected character inside braces: '{first}'")));
+                return Err(self.error(
+                    self.at,
+                    format!("unexpected character inside braces: '{first}'"),
+                ));
             }
             _ => {}
         }
@@ -218,7 +269,10 @@ fn is_name_part(c: char, no_colon: bool) -> bool {
 fn number_length(text: &str) -> usize {
     let bytes = text.as_bytes();
     let run = |from: usize, wanted: fn(&u8) -> bool| {
-        from + bytes[from..].iter().take_while(|b| wanted(b) || **b == b'_').count()
+        from + bytes[from..]
+            .iter()
+            .take_while(|b| wanted(b) || **b == b'_')
+            .count()
     };
     if text.len() > 2 && (text.starts_with("0x") || text.starts_with("0X")) {
         let end = run(2, u8::is_ascii_hexdigit);
@@ -243,8 +297,15 @@ fn duration_length(text: &str) -> usize {
     let bytes = text.as_bytes();
     let mut at = 0;
     loop {
-        let digits = bytes[at..].iter().take_while(|b| b.is_ascii_digit()).count();
-        let unit = bytes[at + digits..].iter().take(2).take_while(|b| b.is_ascii_alphabetic()).count();
+        let digits = bytes[at..]
+            .iter()
+            .take_while(|b| b.is_ascii_digit())
+            .count();
+        let unit = bytes[at + digits..]
+            .iter()
+            .take(2)
+            .take_while(|b| b.is_ascii_alphabetic())
+            .count();
         if digits == 0 || unit == 0 {
             return at;
         }

@@ -11,20 +11,24 @@ const UNITS: [(&str, u64); 7] = [
     ("ms", 1),
 ];
 
-/// Parses a decimal, hexadecimal (`0x1f`) or octal (leading 0) number. Underscores may separate digits.
+/// Parses a decimal, hexadecimal (`0x1f`) or octal (leading 0) number. Underscores may separate
+/// digits.
 pub(crate) fn parse_number(text: &str) -> Option<f64> {
     let plain: String = text.chars().filter(|c| *c != '_').collect();
     if plain.len() > 2 && (plain.starts_with("0x") || plain.starts_with("0X")) {
         return i64::from_str_radix(&plain[2..], 16).ok().map(|n| n as f64);
     }
-    let octal = plain.len() > 1 && plain.starts_with('0') && plain.bytes().all(|b| (b'0'..=b'7').contains(&b));
+    let octal = plain.len() > 1
+        && plain.starts_with('0')
+        && plain.bytes().all(|b| (b'0'..=b'7').contains(&b));
     if octal && let Ok(number) = i64::from_str_radix(&plain, 8) {
         return Some(number as f64);
     }
     bonghwa_timeseries::number::parse_float(&plain)
 }
 
-/// Parses a duration such as `1h30m` into milliseconds. Units must be in descending order, each at most once.
+/// Parses a duration such as `1h30m` into milliseconds. Units must be in descending order, each at
+/// most once.
 pub fn parse_duration(text: &str) -> Result<i64, String> {
     let wrong = || format!("not a valid duration string: {:?}", text);
     if text == "0" {
@@ -39,16 +43,25 @@ pub fn parse_duration(text: &str) -> Result<i64, String> {
         let number: u64 = rest[..digits].parse().map_err(|_| wrong())?;
         rest = &rest[digits..];
         let letters = rest.bytes().take_while(u8::is_ascii_alphabetic).count();
-        let unit = UNITS.iter().skip(next).position(|(name, _)| *name == &rest[..letters]).ok_or_else(wrong)?;
+        let unit = UNITS
+            .iter()
+            .skip(next)
+            .position(|(name, _)| *name == &rest[..letters])
+            .ok_or_else(wrong)?;
         next += unit + 1;
-        let ms = number.checked_mul(UNITS[next - 1].1).and_then(|ms| total.checked_add(ms));
-        total = ms.filter(|ms| *ms <= i64::MAX as u64 / 1_000_000).ok_or("duration out of range")?;
+        let ms = number
+            .checked_mul(UNITS[next - 1].1)
+            .and_then(|ms| total.checked_add(ms));
+        total = ms
+            .filter(|ms| *ms <= i64::MAX as u64 / 1_000_000)
+            .ok_or("duration out of range")?;
         rest = &rest[letters..];
     }
     Ok(total as i64)
 }
 
-/// Formats milliseconds as Prometheus does: `1h30m`. Years and weeks are used only if there is no remainder.
+/// Formats milliseconds as Prometheus does: `1h30m`. Years and weeks are used only if there is no
+/// remainder.
 pub(crate) fn format_duration(ms: i64) -> String {
     if ms == 0 {
         return "0s".into();
@@ -96,23 +109,40 @@ pub(crate) fn unquote(quoted: &str) -> Result<String, String> {
             }
             'u' | 'U' => {
                 let value = digits(&mut chars, if escape == 'u' { 4 } else { 8 }, 16, 0)?;
-                let c = char::from_u32(value).ok_or("escape sequence is an invalid Unicode code point")?;
+                let c = char::from_u32(value)
+                    .ok_or("escape sequence is an invalid Unicode code point")?;
                 bytes.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes());
                 continue;
             }
-            other => return Err(format!("unknown escape sequence U+{:04X} '{other}'", other as u32)),
+            other => {
+                return Err(format!(
+                    "unknown escape sequence U+{:04X} '{other}'",
+                    other as u32
+                ));
+            }
         };
         bytes.push(simple);
     }
-    Ok(String::from_utf8(bytes).unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned()))
+    Ok(String::from_utf8(bytes)
+        .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned()))
 }
 
-fn digits(chars: &mut std::str::Chars, count: usize, radix: u32, start: u32) -> Result<u32, String> {
+fn digits(
+    chars: &mut std::str::Chars,
+    count: usize,
+    radix: u32,
+    start: u32,
+) -> Result<u32, String> {
     let mut value = start;
     for _ in 0..count {
         let c = chars.next().ok_or("escape sequence not terminated")?;
         let digit = c.to_digit(radix);
-        let digit = digit.ok_or_else(|| format!("illegal character U+{:04X} '{c}' in escape sequence", c as u32))?;
+        let digit = digit.ok_or_else(|| {
+            format!(
+                "illegal character U+{:04X} '{c}' in escape sequence",
+                c as u32
+            )
+        })?;
         value = value.saturating_mul(radix).saturating_add(digit);
     }
     Ok(value)
@@ -124,7 +154,14 @@ mod tests {
 
     #[test]
     fn numbers() {
-        let cases = [("1", 1.0), ("0x1F", 31.0), ("017", 15.0), ("1e3", 1000.0), (".5", 0.5), ("1_000", 1000.0)];
+        let cases = [
+            ("1", 1.0),
+            ("0x1F", 31.0),
+            ("017", 15.0),
+            ("1e3", 1000.0),
+            (".5", 0.5),
+            ("1_000", 1000.0),
+        ];
         for (text, value) in cases {
             assert_eq!(parse_number(text), Some(value), "{text}");
         }
@@ -133,7 +170,13 @@ mod tests {
 
     #[test]
     fn durations_read_and_write() {
-        let cases = [("1h30m", 5_400_000), ("5m", 300_000), ("1s500ms", 1500), ("1w", 604_800_000), ("0", 0)];
+        let cases = [
+            ("1h30m", 5_400_000),
+            ("5m", 300_000),
+            ("1s500ms", 1500),
+            ("1w", 604_800_000),
+            ("0", 0),
+        ];
         for (text, ms) in cases {
             assert_eq!(parse_duration(text), Ok(ms), "{text}");
         }
@@ -141,8 +184,11 @@ mod tests {
             assert!(parse_duration(wrong).is_err(), "{wrong}");
         }
         for text in ["1h30m", "8d", "1w", "1y", "1s500ms", "25h", "-5m"] {
-            let ms =
-                if let Some(t) = text.strip_prefix('-') { parse_duration(t).map(|d| -d) } else { parse_duration(text) };
+            let ms = if let Some(t) = text.strip_prefix('-') {
+                parse_duration(t).map(|d| -d)
+            } else {
+                parse_duration(text)
+            };
             let expected = if text == "25h" { "1d1h" } else { text };
             assert_eq!(ms.map(format_duration), Ok(expected.to_owned()));
         }
@@ -150,7 +196,10 @@ mod tests {
 
     #[test]
     fn strings() {
-        assert_eq!(unquote(r#""a\n\x41\101\u00e9""#).as_deref(), Ok("a\nAA\u{e9}"));
+        assert_eq!(
+            unquote(r#""a\n\x41\101\u00e9""#).as_deref(),
+            Ok("a\nAA\u{e9}")
+        );
         assert_eq!(unquote(r"`a\n`").as_deref(), Ok(r"a\n"));
         assert!(unquote(r#""\q""#).is_err());
     }

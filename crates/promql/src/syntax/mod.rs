@@ -1,8 +1,9 @@
 //! Parses PromQL text into a syntax tree, and prints the tree as text.
 //!
-//! `lexer` produces tokens. `parser` builds the `ast`, with `selector`, `duration` and `literal`. `check` checks types.
-//! `print` writes a query on one line, `pretty` on several, and `json` as Prometheus' `/api/v1/parse_query` does.
-//! `divide` decides whether its steps can be evaluated separately.
+//! `lexer` produces tokens. `parser` builds the `ast`, with `selector`, `duration` and `literal`.
+//! `check` checks types. `print` writes a query on one line, `pretty` on several, and `json` as
+//! Prometheus' `/api/v1/parse_query` does. `divide` decides whether its steps can be evaluated
+//! separately.
 
 mod ast;
 mod check;
@@ -17,7 +18,8 @@ mod print;
 mod selector;
 
 pub use ast::{
-    AggregateOp, At, BinaryOp, Card, Duration, Expr, Grouping, Kind, Matching, Modifiers, Selector, Type, Widening,
+    AggregateOp, At, BinaryOp, Card, Duration, Expr, Grouping, Kind, Matching, Modifiers, Selector,
+    Type, Widening,
 };
 pub use bonghwa_timeseries::{Function, Signature, Span, quote, quoted_label};
 pub use parser::{MAX_DEPTH, MAX_OPERATORS, STACK_BYTES};
@@ -38,7 +40,10 @@ impl Query {
     pub fn parse(text: &str) -> Result<Self, ParseError> {
         let mut expr = parser::parse(text)?;
         check::check(text, &mut expr)?;
-        Ok(Self { text: text.to_owned(), expr })
+        Ok(Self {
+            text: text.to_owned(),
+            expr,
+        })
     }
 
     /// Returns the original text of the query.
@@ -81,7 +86,13 @@ impl Query {
 pub fn parse_matchers(text: &str) -> Result<Vec<Matcher>, ParseError> {
     let expr = parser::parse(text)?;
     match expr.kind {
-        Kind::Selector(selector) if selector.modifiers == Modifiers::default() => Ok(selector.matchers),
-        _ => Err(ParseError::new(text, expr.span, "expected a metric selector such as up{job=\"a\"}")),
+        Kind::Selector(selector) if selector.modifiers == Modifiers::default() => {
+            Ok(selector.matchers)
+        }
+        _ => Err(ParseError::new(
+            text,
+            expr.span,
+            "expected a metric selector such as up{job=\"a\"}",
+        )),
     }
 }

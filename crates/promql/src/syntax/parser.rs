@@ -1,4 +1,5 @@
-//! Builds the syntax tree from tokens by precedence climbing. The `selector` module parses selectors.
+//! Builds the syntax tree from tokens by precedence climbing. The `selector` module parses
+//! selectors.
 
 use bonghwa_timeseries::{Function, ParseError};
 
@@ -15,7 +16,14 @@ pub const MAX_OPERATORS: usize = 5_000;
 pub const STACK_BYTES: usize = 32 << 20;
 
 /// Keywords that are not allowed as a metric name at the start of an expression.
-const RESERVED: [&str; 6] = ["bool", "on", "ignoring", "group_left", "group_right", "atan2"];
+const RESERVED: [&str; 6] = [
+    "bool",
+    "on",
+    "ignoring",
+    "group_left",
+    "group_right",
+    "atan2",
+];
 
 /// The keywords of the language.
 const KEYWORDS: [&str; 17] = [
@@ -44,9 +52,19 @@ pub(super) fn is_keyword(word: &str) -> bool {
 
 /// Parses a whole query.
 pub(super) fn parse(text: &str) -> Result<Expr, ParseError> {
-    let mut parser = Parser { text, tokens: tokens(text)?, at: 0, depth: 0, operators: 0 };
+    let mut parser = Parser {
+        text,
+        tokens: tokens(text)?,
+        at: 0,
+        depth: 0,
+        operators: 0,
+    };
     if parser.peek().kind == TokenKind::End {
-        return Err(ParseError::new(text, Span::default(), "no expression found in input"));
+        return Err(ParseError::new(
+            text,
+            Span::default(),
+            "no expression found in input",
+        ));
     }
     let expr = parser.expr(0)?;
     match parser.peek().kind {
@@ -114,7 +132,11 @@ impl<'a> Parser<'a> {
     }
 
     pub(super) fn expect(&mut self, symbol: &str, context: &str) -> Result<Token<'a>, ParseError> {
-        if self.is(symbol) { Ok(self.take()) } else { Err(self.unexpected(context, &format!("\"{symbol}\""))) }
+        if self.is(symbol) {
+            Ok(self.take())
+        } else {
+            Err(self.unexpected(context, &format!("\"{symbol}\"")))
+        }
     }
 
     pub(super) fn error(&self, span: Span, message: impl Into<String>) -> ParseError {
@@ -137,7 +159,10 @@ impl<'a> Parser<'a> {
     pub(super) fn enter(&mut self) -> Result<(), ParseError> {
         self.depth += 1;
         if self.depth > MAX_DEPTH {
-            return Err(self.error(self.peek().span, format!("expression nests deeper than {MAX_DEPTH} levels")));
+            return Err(self.error(
+                self.peek().span,
+                format!("expression nests deeper than {MAX_DEPTH} levels"),
+            ));
         }
         Ok(())
     }
@@ -147,8 +172,12 @@ impl<'a> Parser<'a> {
     }
 
     pub(super) fn unquoted(&self, token: Token) -> Result<String, ParseError> {
-        unquote(token.text)
-            .map_err(|error| self.error(token.span, format!("error unquoting string {:?}: {error}", token.text)))
+        unquote(token.text).map_err(|error| {
+            self.error(
+                token.span,
+                format!("error unquoting string {:?}: {error}", token.text),
+            )
+        })
     }
 
     /// Parses an expression whose operators have a higher precedence than `least`.
@@ -159,7 +188,10 @@ impl<'a> Parser<'a> {
             let span = self.take().span;
             self.operators += 1;
             if self.operators > MAX_OPERATORS {
-                return Err(self.error(span, format!("the query has more than {MAX_OPERATORS} operators: split it")));
+                return Err(self.error(
+                    span,
+                    format!("the query has more than {MAX_OPERATORS} operators: split it"),
+                ));
             }
             left = self.binary(op, left)?;
         }
@@ -169,20 +201,36 @@ impl<'a> Parser<'a> {
 
     fn operator(&self) -> Option<BinaryOp> {
         let token = self.peek();
-        matches!(token.kind, TokenKind::Symbol | TokenKind::Word).then(|| BinaryOp::find(token.text)).flatten()
+        matches!(token.kind, TokenKind::Symbol | TokenKind::Word)
+            .then(|| BinaryOp::find(token.text))
+            .flatten()
     }
 
     fn binary(&mut self, op: BinaryOp, left: Expr) -> Result<Expr, ParseError> {
         let return_bool = self.accept_word("bool");
         let matching = self.matching()?;
         // `^` is right-associative.
-        let least = if op == BinaryOp::Pow { op.precedence() - 1 } else { op.precedence() };
+        let least = if op == BinaryOp::Pow {
+            op.precedence() - 1
+        } else {
+            op.precedence()
+        };
         self.leave();
         let right = self.expr(least)?;
         self.enter()?;
         let span = left.span.to(right.span);
         let (left, right) = (Box::new(left), Box::new(right));
-        Ok(Expr { kind: Kind::Binary { op, left, right, return_bool, matching, keep_names: false }, span })
+        Ok(Expr {
+            kind: Kind::Binary {
+                op,
+                left,
+                right,
+                return_bool,
+                matching,
+                keep_names: false,
+            },
+            span,
+        })
     }
 
     fn matching(&mut self) -> Result<Matching, ParseError> {
@@ -192,7 +240,11 @@ impl<'a> Parser<'a> {
             matching.labels = self.labels()?;
             if self.is_word("group_left") || self.is_word("group_right") {
                 let left = self.take().text.eq_ignore_ascii_case("group_left");
-                matching.card = if left { Card::ManyToOne } else { Card::OneToMany };
+                matching.card = if left {
+                    Card::ManyToOne
+                } else {
+                    Card::OneToMany
+                };
                 if self.is("(") {
                     matching.include = self.labels()?;
                 }
@@ -240,7 +292,10 @@ impl<'a> Parser<'a> {
                     self.take();
                     let label = self.unquoted(token)?;
                     if !bonghwa_timeseries::is_label_name(&label) {
-                        return Err(self.error(token.span, format!("invalid label name for grouping: {label:?}")));
+                        return Err(self.error(
+                            token.span,
+                            format!("invalid label name for grouping: {label:?}"),
+                        ));
                     }
                     labels.push(label);
                 }
@@ -263,16 +318,28 @@ impl<'a> Parser<'a> {
                 self.take();
                 let inner = self.expr(0)?;
                 let close = self.expect(")", "parenthesized expression")?;
-                Expr { kind: Kind::Paren(Box::new(inner)), span: token.span.to(close.span) }
+                Expr {
+                    kind: Kind::Paren(Box::new(inner)),
+                    span: token.span.to(close.span),
+                }
             }
             (TokenKind::Symbol, "{") => self.selector(None)?,
             (TokenKind::Number | TokenKind::Duration, _) => {
                 let value = self.seconds()?;
-                Expr { kind: Kind::Number { value, duration: token.kind == TokenKind::Duration }, span: token.span }
+                Expr {
+                    kind: Kind::Number {
+                        value,
+                        duration: token.kind == TokenKind::Duration,
+                    },
+                    span: token.span,
+                }
             }
             (TokenKind::String, _) => {
                 self.take();
-                Expr { kind: Kind::String(self.unquoted(token)?), span: token.span }
+                Expr {
+                    kind: Kind::String(self.unquoted(token)?),
+                    span: token.span,
+                }
             }
             (TokenKind::Word, _) => self.word()?,
             _ => return Err(self.unexpected("", "")),
@@ -291,10 +358,20 @@ impl<'a> Parser<'a> {
         let inner = self.expr(BinaryOp::Mul.precedence())?;
         let span = token.span.to(inner.span);
         Ok(match inner.kind {
-            Kind::Number { value, duration } => {
-                Expr { kind: Kind::Number { value: if negative { -value } else { value }, duration }, span }
-            }
-            _ => Expr { kind: Kind::Unary { negative, expr: Box::new(inner) }, span },
+            Kind::Number { value, duration } => Expr {
+                kind: Kind::Number {
+                    value: if negative { -value } else { value },
+                    duration,
+                },
+                span,
+            },
+            _ => Expr {
+                kind: Kind::Unary {
+                    negative,
+                    expr: Box::new(inner),
+                },
+                span,
+            },
         })
     }
 
@@ -303,8 +380,10 @@ impl<'a> Parser<'a> {
         let token = self.peek();
         let next = self.peek_second();
         let calls = next.kind == TokenKind::Symbol && next.text == "(";
-        let modifies =
-            next.kind == TokenKind::Word && ["by", "without"].iter().any(|w| next.text.eq_ignore_ascii_case(w));
+        let modifies = next.kind == TokenKind::Word
+            && ["by", "without"]
+                .iter()
+                .any(|w| next.text.eq_ignore_ascii_case(w));
         if let Some(op) = AggregateOp::find(token.text)
             && (calls || modifies)
         {
@@ -313,7 +392,10 @@ impl<'a> Parser<'a> {
         if calls && !matches!(token.text, "by" | "without" | "offset") {
             return self.call();
         }
-        if RESERVED.iter().any(|word| token.text.eq_ignore_ascii_case(word)) {
+        if RESERVED
+            .iter()
+            .any(|word| token.text.eq_ignore_ascii_case(word))
+        {
             return Err(self.unexpected("", ""));
         }
         self.take();
@@ -323,13 +405,25 @@ impl<'a> Parser<'a> {
     fn call(&mut self) -> Result<Expr, ParseError> {
         let name = self.take();
         let lower = name.text.to_ascii_lowercase();
-        let keyword = ["start", "end", "step", "range", "min_of", "max_of"].contains(&lower.as_str());
+        let keyword =
+            ["start", "end", "step", "range", "min_of", "max_of"].contains(&lower.as_str());
         let function = Function::find(if keyword { &lower } else { name.text });
-        let function =
-            function.ok_or_else(|| self.error(name.span, format!("unknown function with name {:?}", name.text)))?;
+        let function = function.ok_or_else(|| {
+            self.error(
+                name.span,
+                format!("unknown function with name {:?}", name.text),
+            )
+        })?;
         let (args, close) = self.args()?;
         let span = name.span.to(close);
-        Ok(Expr { kind: Kind::Call { function, args, keep_names: false }, span })
+        Ok(Expr {
+            kind: Kind::Call {
+                function,
+                args,
+                keep_names: false,
+            },
+            span,
+        })
     }
 
     /// Parses arguments in parentheses. Also returns the position at which they end.
@@ -344,7 +438,10 @@ impl<'a> Parser<'a> {
             if self.is(",") {
                 let comma = self.take();
                 if self.is(")") {
-                    return Err(self.error(comma.span, "trailing commas not allowed in function call args"));
+                    return Err(self.error(
+                        comma.span,
+                        "trailing commas not allowed in function call args",
+                    ));
                 }
             } else {
                 let close = self.expect(")", "function call")?;
@@ -358,7 +455,10 @@ impl<'a> Parser<'a> {
             return Ok(None);
         }
         let without = self.take().text.eq_ignore_ascii_case("without");
-        Ok(Some(Grouping { without, labels: self.labels()? }))
+        Ok(Some(Grouping {
+            without,
+            labels: self.labels()?,
+        }))
     }
 
     fn aggregate(&mut self, op: AggregateOp) -> Result<Expr, ParseError> {
@@ -385,11 +485,20 @@ impl<'a> Parser<'a> {
         let wanted = if op.param().is_some() { 2 } else { 1 };
         let got = args.len();
         let (Some(expr), true) = (args.pop(), got == wanted) else {
-            let message =
-                format!("wrong number of arguments for aggregate expression provided, expected {wanted}, got {got}");
+            let message = format!(
+                "wrong number of arguments for aggregate expression provided, expected {wanted}, got {got}"
+            );
             return Err(self.error(span, message));
         };
         let param = args.pop().map(Box::new);
-        Ok(Expr { kind: Kind::Aggregate { op, param, expr: Box::new(expr), grouping }, span })
+        Ok(Expr {
+            kind: Kind::Aggregate {
+                op,
+                param,
+                expr: Box::new(expr),
+                grouping,
+            },
+            span,
+        })
     }
 }

@@ -4,7 +4,9 @@ use std::fmt::{self, Display, Write};
 
 use bonghwa_timeseries::{METRIC_NAME, MatchOp, quote, quoted_label};
 
-use super::ast::{AggregateOp, At, BinaryOp, Card, Duration, Expr, Grouping, Kind, Matching, Modifiers, Selector};
+use super::ast::{
+    AggregateOp, At, BinaryOp, Card, Duration, Expr, Grouping, Kind, Matching, Modifiers, Selector,
+};
 use super::literal::format_duration;
 
 /// Returns whether a metric name can be written unquoted, before the braces of a selector.
@@ -14,7 +16,11 @@ fn is_plain_metric(name: &str) -> bool {
 }
 
 pub(super) fn label_list(labels: &[String]) -> String {
-    labels.iter().map(|l| quoted_label(l)).collect::<Vec<_>>().join(", ")
+    labels
+        .iter()
+        .map(|l| quoted_label(l))
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 /// Converts a duration from seconds to milliseconds.
@@ -34,7 +40,12 @@ impl Display for Duration {
             Self::Arithmetic(op, a, b) => match &**b {
                 // In `5m * 2`, print the 2 as a number, not as a duration.
                 Self::Literal(factor) if !matches!(op, BinaryOp::Add | BinaryOp::Sub) => {
-                    write!(f, "{a} {} {}", op.as_str(), bonghwa_timeseries::number::format(*factor))
+                    write!(
+                        f,
+                        "{a} {} {}",
+                        op.as_str(),
+                        bonghwa_timeseries::number::format(*factor)
+                    )
                 }
                 b => write!(f, "{a} {} {b}", op.as_str()),
             },
@@ -46,7 +57,8 @@ impl Display for Duration {
 
 impl Modifiers {
     fn write_widening(&self, f: &mut impl Write) -> fmt::Result {
-        self.widening.map_or(Ok(()), |widening| write!(f, " {}", widening.as_str()))
+        self.widening
+            .map_or(Ok(()), |widening| write!(f, " {}", widening.as_str()))
     }
 }
 
@@ -73,7 +85,12 @@ struct Sign(i64);
 
 impl Display for Sign {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
-        write!(f, "{}{}", if self.0 < 0 { "-" } else { "" }, self.0.unsigned_abs() / 1000)
+        write!(
+            f,
+            "{}{}",
+            if self.0 < 0 { "-" } else { "" },
+            self.0.unsigned_abs() / 1000
+        )
     }
 }
 
@@ -88,7 +105,10 @@ impl Selector {
                 continue;
             }
             // A name that is not valid before the braces is quoted inside them.
-            if matcher.name == METRIC_NAME && matcher.op == MatchOp::Equal && !matcher.value.is_empty() {
+            if matcher.name == METRIC_NAME
+                && matcher.op == MatchOp::Equal
+                && !matcher.value.is_empty()
+            {
                 parts.insert(0, quote(&matcher.value));
             } else {
                 parts.push(matcher.to_string());
@@ -121,8 +141,15 @@ pub(super) fn matching_clauses(matching: &Matching) -> String {
         text.push_str(&format!(" {word} ({})", label_list(&matching.labels)));
     }
     if grouped {
-        let side = if matching.card == Card::ManyToOne { "left" } else { "right" };
-        text.push_str(&format!(" group_{side} ({})", label_list(&matching.include)));
+        let side = if matching.card == Card::ManyToOne {
+            "left"
+        } else {
+            "right"
+        };
+        text.push_str(&format!(
+            " group_{side} ({})",
+            label_list(&matching.include)
+        ));
     }
     let number = bonghwa_timeseries::number::format;
     match (matching.fill_left, matching.fill_right) {
@@ -151,8 +178,8 @@ pub(super) fn aggregate_head(op: AggregateOp, grouping: &Grouping) -> String {
     }
 }
 
-/// Prints a number, as a duration if it was written as one. Infinity gets no plus sign, because `+Inf ^ 2` would parse
-/// as `+(Inf ^ 2)`.
+/// Prints a number, as a duration if it was written as one. Infinity gets no plus sign, because
+/// `+Inf ^ 2` would parse as `+(Inf ^ 2)`.
 pub(super) fn number(value: f64, duration: bool) -> String {
     if value == f64::INFINITY {
         "Inf".into()
@@ -181,34 +208,78 @@ impl Display for Expr {
                 selector.modifiers.write_widening(f)?;
                 write!(f, "{}", selector.modifiers)
             }
-            Kind::Subquery { expr, range, step, modifiers } => {
-                write!(f, "{expr}{}{modifiers}", subquery_range(range, step.as_ref()))
+            Kind::Subquery {
+                expr,
+                range,
+                step,
+                modifiers,
+            } => {
+                write!(
+                    f,
+                    "{expr}{}{modifiers}",
+                    subquery_range(range, step.as_ref())
+                )
             }
-            Kind::Call { function, args, keep_names } => {
+            Kind::Call {
+                function,
+                args,
+                keep_names,
+            } => {
                 let args: Vec<String> = args.iter().map(ToString::to_string).collect();
-                write!(f, "{}({}){}", function.name(), args.join(", "), kept(*keep_names))
+                write!(
+                    f,
+                    "{}({}){}",
+                    function.name(),
+                    args.join(", "),
+                    kept(*keep_names)
+                )
             }
-            Kind::Aggregate { op, param, expr, grouping } => {
+            Kind::Aggregate {
+                op,
+                param,
+                expr,
+                grouping,
+            } => {
                 f.write_str(&aggregate_head(*op, grouping))?;
                 match param {
                     Some(param) => write!(f, "({param}, {expr})"),
                     None => write!(f, "({expr})"),
                 }
             }
-            Kind::Binary { op, left, right, return_bool, matching, .. } => {
+            Kind::Binary {
+                op,
+                left,
+                right,
+                return_bool,
+                matching,
+                ..
+            } => {
                 let return_bool = if *return_bool { " bool" } else { "" };
-                write!(f, "{left} {}{return_bool}{} {right}", op.as_str(), matching_clauses(matching))
+                write!(
+                    f,
+                    "{left} {}{return_bool}{} {right}",
+                    op.as_str(),
+                    matching_clauses(matching)
+                )
             }
-            Kind::Unary { negative, expr } => write!(f, "{}{expr}", if *negative { "-" } else { "+" }),
+            Kind::Unary { negative, expr } => {
+                write!(f, "{}{expr}", if *negative { "-" } else { "+" })
+            }
             Kind::Paren(inner) => write!(f, "({inner}){}", kept(inner.keeps_names())),
         }
     }
 }
 
 impl Expr {
-    /// Returns whether the expression is a binary operation with `keep_metric_names`. That keyword is printed after the
-    /// parentheses around the operation.
+    /// Returns whether the expression is a binary operation with `keep_metric_names`. That keyword
+    /// is printed after the parentheses around the operation.
     pub(super) fn keeps_names(&self) -> bool {
-        matches!(self.kind, Kind::Binary { keep_names: true, .. })
+        matches!(
+            self.kind,
+            Kind::Binary {
+                keep_names: true,
+                ..
+            }
+        )
     }
 }

@@ -19,7 +19,14 @@ impl Parser<'_> {
             matchers.push(Matcher::equal(METRIC_NAME, name.text));
         }
         let name = name.map(|token| token.text.to_owned());
-        Ok(Expr { kind: Kind::Selector(Selector { name, matchers, modifiers: Modifiers::default() }), span })
+        Ok(Expr {
+            kind: Kind::Selector(Selector {
+                name,
+                matchers,
+                modifiers: Modifiers::default(),
+            }),
+            span,
+        })
     }
 
     /// Parses `{a="b", "c.d"=~"e"}`, and returns its span.
@@ -36,9 +43,15 @@ impl Parser<'_> {
             }
         }
         let span = open.span.to(self.take().span);
-        let mut names = matchers.iter().filter(|m| m.name == METRIC_NAME).map(|m| &m.value);
+        let mut names = matchers
+            .iter()
+            .filter(|m| m.name == METRIC_NAME)
+            .map(|m| &m.value);
         if let (true, Some(first), Some(second)) = (quoted, names.next(), names.next()) {
-            return Err(self.error(span, format!("metric name must not be set twice: {first:?} or {second:?}")));
+            return Err(self.error(
+                span,
+                format!("metric name must not be set twice: {first:?} or {second:?}"),
+            ));
         }
         Ok(span)
     }
@@ -78,7 +91,8 @@ impl Parser<'_> {
         }
         self.take();
         let pattern = self.unquoted(value)?;
-        Matcher::new(name, op, pattern).map_err(|error| self.error(token.span.to(value.span), error))
+        Matcher::new(name, op, pattern)
+            .map_err(|error| self.error(token.span.to(value.span), error))
     }
 
     fn is_match_op(&self) -> bool {
@@ -107,18 +121,35 @@ impl Parser<'_> {
 
     fn range(&mut self, expr: &mut Expr) -> Result<(), ParseError> {
         let open = self.take();
-        let range = self.positive("subquery or range selector", "number, duration, step(), or range()")?;
+        let range = self.positive(
+            "subquery or range selector",
+            "number, duration, step(), or range()",
+        )?;
         if self.accept(":") {
             let step = if self.is("]") {
                 None
             } else {
-                Some(self.positive("subquery selector", "number, duration, step(), range(), or \"]\"")?)
+                Some(self.positive(
+                    "subquery selector",
+                    "number, duration, step(), range(), or \"]\"",
+                )?)
             };
             let close = self.expect("]", "subquery selector")?;
             let span = expr.span.to(close.span);
             self.enter()?;
-            let inner = std::mem::replace(expr, Expr { kind: Kind::String(String::new()), span });
-            expr.kind = Kind::Subquery { expr: Box::new(inner), range, step, modifiers: Modifiers::default() };
+            let inner = std::mem::replace(
+                expr,
+                Expr {
+                    kind: Kind::String(String::new()),
+                    span,
+                },
+            );
+            expr.kind = Kind::Subquery {
+                expr: Box::new(inner),
+                range,
+                step,
+                modifiers: Modifiers::default(),
+            };
             return Ok(());
         }
         if !self.is("]") {
@@ -126,15 +157,30 @@ impl Parser<'_> {
         }
         let close = self.take();
         let Kind::Selector(selector) = &expr.kind else {
-            return Err(self.error(open.span.to(close.span), "ranges only allowed for vector selectors"));
+            return Err(self.error(
+                open.span.to(close.span),
+                "ranges only allowed for vector selectors",
+            ));
         };
         if selector.modifiers.offset.is_some() {
-            return Err(self.error(open.span.to(close.span), "no offset modifiers allowed before range"));
+            return Err(self.error(
+                open.span.to(close.span),
+                "no offset modifiers allowed before range",
+            ));
         }
         if selector.modifiers.at.is_some() {
-            return Err(self.error(open.span.to(close.span), "no @ modifiers allowed before range"));
+            return Err(self.error(
+                open.span.to(close.span),
+                "no @ modifiers allowed before range",
+            ));
         }
-        *expr = Expr { kind: Kind::Range { selector: selector.clone(), range }, span: expr.span.to(close.span) };
+        *expr = Expr {
+            kind: Kind::Range {
+                selector: selector.clone(),
+                range,
+            },
+            span: expr.span.to(close.span),
+        };
         Ok(())
     }
 
@@ -143,8 +189,7 @@ impl Parser<'_> {
         let offset = self.offset_duration()?;
         let span = expr.span;
         let Some(modifiers) = modifiers(expr) else {
-            let message =
-                "offset modifier must be preceded by an instant vector selector or range vector selector or a subquery";
+            let message = "offset modifier must be preceded by an instant vector selector or range vector selector or a subquery";
             return Err(self.error(span, message));
         };
         if modifiers.offset.is_some() {
@@ -159,18 +204,25 @@ impl Parser<'_> {
         self.take();
         let token = self.peek();
         let at = match (token.kind, token.text) {
-            (TokenKind::Word, word) if ["start", "end"].iter().any(|w| word.eq_ignore_ascii_case(w)) => {
+            (TokenKind::Word, word)
+                if ["start", "end"]
+                    .iter()
+                    .any(|w| word.eq_ignore_ascii_case(w)) =>
+            {
                 self.take();
                 self.expect("(", "@")?;
                 self.expect(")", "@")?;
-                if token.text.eq_ignore_ascii_case("start") { At::Start } else { At::End }
+                if token.text.eq_ignore_ascii_case("start") {
+                    At::Start
+                } else {
+                    At::End
+                }
             }
             _ => At::Time(self.timestamp(expr.span)?),
         };
         let span = expr.span;
         let Some(modifiers) = modifiers(expr) else {
-            let message =
-                "@ modifier must be preceded by an instant vector selector or range vector selector or a subquery";
+            let message = "@ modifier must be preceded by an instant vector selector or range vector selector or a subquery";
             return Err(self.error(span, message));
         };
         if modifiers.at.is_some() {
@@ -191,9 +243,15 @@ impl Parser<'_> {
         let seconds = if negative { -seconds } else { seconds };
         // Milliseconds must fit into 64 bits with room for offsets.
         if !seconds.is_finite() || seconds.abs() >= 9e15 {
-            let shown =
-                if seconds.is_finite() { format!("{seconds:.6}") } else { bonghwa_timeseries::number::format(seconds) };
-            return Err(self.error(span, format!("timestamp out of bounds for @ modifier: {shown}")));
+            let shown = if seconds.is_finite() {
+                format!("{seconds:.6}")
+            } else {
+                bonghwa_timeseries::number::format(seconds)
+            };
+            return Err(self.error(
+                span,
+                format!("timestamp out of bounds for @ modifier: {shown}"),
+            ));
         }
         Ok((seconds * 1000.0).round() as i64)
     }
@@ -204,17 +262,26 @@ impl Parser<'_> {
         let modifiers = match &mut expr.kind {
             Kind::Selector(selector) | Kind::Range { selector, .. } => &mut selector.modifiers,
             Kind::Subquery { .. } => {
-                return Err(self.error(span, format!("{name} modifier is not supported for subqueries")));
+                return Err(self.error(
+                    span,
+                    format!("{name} modifier is not supported for subqueries"),
+                ));
             }
             _ => {
                 return Err(self.error(
                     span,
-                    format!("{name} modifier must be preceded by a selector, but follows {}", expr.value_type().name()),
+                    format!(
+                        "{name} modifier must be preceded by a selector, but follows {}",
+                        expr.value_type().name()
+                    ),
                 ));
             }
         };
         if modifiers.widening.is_some_and(|w| w != widening) {
-            return Err(self.error(span, "anchored and smoothed modifiers cannot be used together"));
+            return Err(self.error(
+                span,
+                "anchored and smoothed modifiers cannot be used together",
+            ));
         }
         modifiers.widening = Some(widening);
         expr.span.end = token.span.end;
@@ -231,7 +298,8 @@ impl Parser<'_> {
         match target {
             Kind::Call { keep_names, .. } | Kind::Binary { keep_names, .. } => *keep_names = true,
             _ => {
-                let message = "keep_metric_names must follow a function call or an operation in parentheses";
+                let message =
+                    "keep_metric_names must follow a function call or an operation in parentheses";
                 return Err(self.error(span, message));
             }
         }

@@ -23,10 +23,12 @@ pub struct Expected {
     pub series: Vec<(Labels, Vec<notation::Item>)>,
     pub scalar: Option<f64>,
     pub string: Option<String>,
-    /// The start, end and step of the expected samples, for an instant query that returns a range vector.
+    /// The start, end and step of the expected samples, for an instant query that returns a range
+    /// vector.
     pub range: Option<(i64, i64, i64)>,
     pub ordered: bool,
-    /// The expected errors and annotations (`fail`, `warn`, `info`, `no_warn`, `no_info`), each with its message.
+    /// The expected errors and annotations (`fail`, `warn`, `info`, `no_warn`, `no_info`), each
+    /// with its message.
     pub says: Vec<(String, Text)>,
 }
 
@@ -68,8 +70,16 @@ pub enum Command {
 
 /// Parses a script; an error names its line.
 pub fn parse(text: &str) -> Result<Vec<Command>, String> {
-    let lines: Vec<&str> =
-        text.lines().map(|line| if line.trim_start().starts_with('#') { "" } else { line.trim() }).collect();
+    let lines: Vec<&str> = text
+        .lines()
+        .map(|line| {
+            if line.trim_start().starts_with('#') {
+                ""
+            } else {
+                line.trim()
+            }
+        })
+        .collect();
     let mut commands = vec![];
     let mut at = 0;
     while at < lines.len() {
@@ -95,7 +105,9 @@ pub fn parse(text: &str) -> Result<Vec<Command>, String> {
             loaded.extend(custom::histograms(&loaded));
             commands.push(Command::Load(loaded));
         } else if line.starts_with("eval") {
-            commands.push(Command::Eval(Box::new(eval(line, number, &block).map_err(wrong)?)));
+            commands.push(Command::Eval(Box::new(
+                eval(line, number, &block).map_err(wrong)?,
+            )));
         } else {
             return Err(wrong(format!("unknown command {line:?}")));
         }
@@ -111,18 +123,26 @@ fn load(step: &str, block: &[(usize, &str)]) -> Result<Vec<(Labels, Samples)>, S
             .split_once("@st ")
             .map_or_else(|| parse_series(line), starts)
             .map_err(|e| format!("line {number}: {e}"))?;
-        let points = points.into_iter().enumerate().filter_map(|(i, point)| Some((i as i64 * step, point?.0)));
+        let points = points
+            .into_iter()
+            .enumerate()
+            .filter_map(|(i, point)| Some((i as i64 * step, point?.0)));
         loaded.push((labels, points.collect()));
     }
     Ok(loaded)
 }
 
-/// Parses a line such as `series@st -30s-1mx2`, which gives each sample's start time relative to the sample's own time.
-/// These offsets are stored as a separate series, in milliseconds.
+/// Parses a line such as `series@st -30s-1mx2`, which gives each sample's start time relative to
+/// the sample's own time. These offsets are stored as a separate series, in milliseconds.
 fn starts((series, offsets): (&str, &str)) -> Result<(Labels, Vec<notation::Item>), String> {
     let millis = |found: &regex::Captures| parse_duration(&found[0]).unwrap().to_string();
-    let offsets = regex::Regex::new(r"(\d+(ms|s|m|h))+").unwrap().replace_all(offsets, millis);
-    Ok((starts_of(&notation::parse_labels(series)?), notation::parse_values(&offsets)?))
+    let offsets = regex::Regex::new(r"(\d+(ms|s|m|h))+")
+        .unwrap()
+        .replace_all(offsets, millis);
+    Ok((
+        starts_of(&notation::parse_labels(series)?),
+        notation::parse_values(&offsets)?,
+    ))
 }
 
 /// Returns the labels under which a series' start times are stored.
@@ -136,12 +156,16 @@ fn eval(line: &str, number: usize, block: &[(usize, &str)]) -> Result<Case, Stri
     match verb {
         "eval" => {}
         "eval_ordered" => expected.ordered = true,
-        "eval_fail" | "eval_warn" | "eval_info" => expected.says.push((verb[5..].to_owned(), Text::Any)),
+        "eval_fail" | "eval_warn" | "eval_info" => {
+            expected.says.push((verb[5..].to_owned(), Text::Any))
+        }
         other => return Err(format!("unknown command {other}")),
     }
     let word = |text: &str| -> Result<(String, String), String> {
         let text = text.trim_start();
-        let (word, rest) = text.split_once(char::is_whitespace).ok_or_else(|| format!("{text:?} ends too early"))?;
+        let (word, rest) = text
+            .split_once(char::is_whitespace)
+            .ok_or_else(|| format!("{text:?} ends too early"))?;
         Ok((word.to_owned(), rest.trim_start().to_owned()))
     };
     let keyword = |text: &str, wanted: &str| match word(text)? {
@@ -157,12 +181,24 @@ fn eval(line: &str, number: usize, block: &[(usize, &str)]) -> Result<Case, Stri
         let (from, rest) = word(&keyword(&rest, "from")?)?;
         let (to, rest) = word(&keyword(&rest, "to")?)?;
         let (step, query) = word(&keyword(&rest, "step")?)?;
-        (parse_duration(&from)?, parse_duration(&to)?, parse_duration(&step)?, query)
+        (
+            parse_duration(&from)?,
+            parse_duration(&to)?,
+            parse_duration(&step)?,
+            query,
+        )
     };
     for (number, line) in block {
         expect(line, &mut expected).map_err(|e| format!("line {number}: {e}"))?;
     }
-    Ok(Case { line: number, query, start, end, step, expected })
+    Ok(Case {
+        line: number,
+        query,
+        start,
+        end,
+        step,
+        expected,
+    })
 }
 
 fn expect(line: &str, expected: &mut Expected) -> Result<(), String> {
@@ -198,8 +234,14 @@ fn directive(rest: &str, expected: &mut Expected) -> Result<(), String> {
         }
     } else if let Some(range) = rest.strip_prefix("range vector from ") {
         let parts: Vec<&str> = range.split_whitespace().collect();
-        let [from, "to", to, "step", step] = parts[..] else { return Err(format!("unknown range {range:?}")) };
-        expected.range = Some((parse_duration(from)?, parse_duration(to)?, parse_duration(step)?));
+        let [from, "to", to, "step", step] = parts[..] else {
+            return Err(format!("unknown range {range:?}"));
+        };
+        expected.range = Some((
+            parse_duration(from)?,
+            parse_duration(to)?,
+            parse_duration(step)?,
+        ));
     } else {
         let (what, text) = rest.split_once(' ').unwrap_or((rest, ""));
         let text = text.trim();
@@ -234,7 +276,8 @@ impl Store {
     }
 }
 
-/// Sets the hint `NotReset` on each histogram that shows no counter reset since the previous one, as storage does.
+/// Sets the hint `NotReset` on each histogram that shows no counter reset since the previous one,
+/// as storage does.
 fn hint(series: &mut Samples) {
     let mut before: Option<Shared> = None;
     for point in series.values_mut() {
@@ -243,9 +286,13 @@ fn hint(series: &mut Samples) {
             continue;
         };
         let unknown = histogram.hint == ResetHint::Unknown && histogram.sum.to_bits() != STALE_BITS;
-        let follows = |before: &Shared| before.hint == ResetHint::Gauge || !histogram.is_reset_after(before);
+        let follows =
+            |before: &Shared| before.hint == ResetHint::Gauge || !histogram.is_reset_after(before);
         if unknown && before.as_ref().is_some_and(follows) {
-            *point = Point::Histogram(Arc::new(Histogram { hint: ResetHint::NotReset, ..(**histogram).clone() }));
+            *point = Point::Histogram(Arc::new(Histogram {
+                hint: ResetHint::NotReset,
+                ..(**histogram).clone()
+            }));
         }
         if let Point::Histogram(histogram) = point {
             before = Some(histogram.clone());

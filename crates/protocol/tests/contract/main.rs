@@ -1,5 +1,5 @@
-//! Contract tests of the role traits. They call an in-memory implementation both directly and through loopback gRPC,
-//! and expect the same behavior.
+//! Contract tests of the role traits. They call an in-memory implementation both directly and
+//! through loopback gRPC, and expect the same behavior.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::disallowed_methods)]
 
 mod ingester;

@@ -18,8 +18,16 @@ async fn remote() {
 }
 
 fn register(name: &str) -> v1::Command {
-    let node = v1::Node { name: name.into(), ..Default::default() };
-    v1::Command { kind: Some(Kind::RegisterNode(v1::RegisterNode { node: Some(node), previous_incarnation: 0 })) }
+    let node = v1::Node {
+        name: name.into(),
+        ..Default::default()
+    };
+    v1::Command {
+        kind: Some(Kind::RegisterNode(v1::RegisterNode {
+            node: Some(node),
+            previous_incarnation: 0,
+        })),
+    }
 }
 
 async fn check(client: &dyn MetaClient) {
@@ -30,14 +38,32 @@ async fn check(client: &dyn MetaClient) {
     }
 
     let events = client.watch(1).await.unwrap();
-    let versions: Vec<u64> = events.take(2).map(|event| event.unwrap().version).collect().await;
+    let versions: Vec<u64> = events
+        .take(2)
+        .map(|event| event.unwrap().version)
+        .collect()
+        .await;
     assert_eq!(versions, [2, 3]);
-    assert_eq!(client.watch(2_000).await.err().unwrap().kind, RpcErrorKind::Unavailable);
+    assert_eq!(
+        client.watch(2_000).await.err().unwrap().kind,
+        RpcErrorKind::Unavailable
+    );
 
-    let refused = v1::Command { kind: Some(Kind::SealPartition(v1::SealPartition { partition: "x".into() })) };
+    let refused = v1::Command {
+        kind: Some(Kind::SealPartition(v1::SealPartition {
+            partition: "x".into(),
+        })),
+    };
     let result = client.execute(refused).await.unwrap();
-    assert!(matches!(result.outcome, Some(Outcome::Rejection(r)) if r.watermark == 7 && r.message == "from is 3"));
+    assert!(
+        matches!(result.outcome, Some(Outcome::Rejection(r)) if r.watermark == 7 && r.message == "from is 3")
+    );
 
     let error = client.execute(register("wrong")).await.unwrap_err();
-    assert_eq!(error.kind, RpcErrorKind::NotLeader { leader: Some("meta-1:7801".into()) });
+    assert_eq!(
+        error.kind,
+        RpcErrorKind::NotLeader {
+            leader: Some("meta-1:7801".into())
+        }
+    );
 }

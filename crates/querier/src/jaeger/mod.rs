@@ -36,7 +36,10 @@ pub(crate) fn routes() -> Router<Querier> {
 
 /// Answers with a list of JSON texts.
 fn answer(call: &Call, items: &[String]) -> Result {
-    let mut body = format!(r#"{{"total":{},"limit":0,"offset":0,"errors":null,"data":"#, items.len());
+    let mut body = format!(
+        r#"{{"total":{},"limit":0,"offset":0,"errors":null,"data":"#,
+        items.len()
+    );
     list(&mut body, items, |out, item| out.push_str(item));
     call.json_text(body + "}")
 }
@@ -44,7 +47,12 @@ fn answer(call: &Call, items: &[String]) -> Result {
 /// Reads a number of microseconds or milliseconds, and returns nanoseconds.
 fn nanos(call: &Call, name: &str, unit: i64) -> Result<Option<i64>> {
     call.read(name, "a whole number", |text| {
-        Some(text.parse::<i64>().ok()?.saturating_mul(unit).clamp(0, i64::MAX / 2))
+        Some(
+            text.parse::<i64>()
+                .ok()?
+                .saturating_mul(unit)
+                .clamp(0, i64::MAX / 2),
+        )
     })
 }
 
@@ -54,11 +62,18 @@ fn range(call: &Call) -> Result<RangeInclusive<i64>> {
 }
 
 async fn names(mut call: Call, field: &str, filter: &str) -> Result {
-    let query =
-        TagQuery { field: Field::parse(field)?, filter: Query::parse(filter)?, time: range(&call)?, limit: MAX_NAMES };
+    let query = TagQuery {
+        field: Field::parse(field)?,
+        filter: Query::parse(filter)?,
+        time: range(&call)?,
+        limit: MAX_NAMES,
+    };
     let found = call.querier.engine.tags(&call.tenants, query).await?;
-    let names =
-        Vec::from_iter(call.noted(Scanned::default(), found).into_iter().map(|(name, _)| json!(name).to_string()));
+    let names = Vec::from_iter(
+        call.noted(Scanned::default(), found)
+            .into_iter()
+            .map(|(name, _)| json!(name).to_string()),
+    );
     answer(&call, &names)
 }
 
@@ -67,30 +82,61 @@ async fn services(call: Call) -> Result {
 }
 
 async fn operations(Path(service): Path<String>, call: Call) -> Result {
-    names(call, "name", &format!("{{{SERVICE} = {}}}", quote(&service))).await
+    names(
+        call,
+        "name",
+        &format!("{{{SERVICE} = {}}}", quote(&service)),
+    )
+    .await
 }
 
 async fn trace(Path(id): Path<String>, mut call: Call) -> Result {
     let found = traces::find(&call.querier, &call.params.headers, &id, None).await?;
     call.partial = found.partial;
-    answer(&call, &[written(usize::MAX, move || model::trace(&found.trace, found.is_cut)).await?])
+    answer(
+        &call,
+        &[written(usize::MAX, move || model::trace(&found.trace, found.is_cut)).await?],
+    )
 }
 
 async fn search(mut call: Call) -> Result {
-    let (query, time, limit) = (Query::parse(&filter(&call)?)?.into(), range(&call)?, call.limit("limit", 100)?);
-    let search = TraceSearch { query, time, order: TraceOrder::Newest, limit, spans_per_set: 0 };
-    let (found, mut traces, mut bytes) =
-        (call.querier.engine.search_traces(&call.tenants, search).await?, Vec::new(), 0);
+    let (query, time, limit) = (
+        Query::parse(&filter(&call)?)?.into(),
+        range(&call)?,
+        call.limit("limit", 100)?,
+    );
+    let search = TraceSearch {
+        query,
+        time,
+        order: TraceOrder::Newest,
+        limit,
+        spans_per_set: 0,
+    };
+    let (found, mut traces, mut bytes) = (
+        call.querier
+            .engine
+            .search_traces(&call.tenants, search)
+            .await?,
+        Vec::new(),
+        0,
+    );
     for found in call.noted(Scanned::default(), found).traces {
         let time = (found.start, found.start.saturating_add(found.duration));
-        let whole = call.querier.engine.trace(&call.tenants, found.id.to_be_bytes(), Some(time)).await?;
+        let whole = call
+            .querier
+            .engine
+            .trace(&call.tenants, found.id.to_be_bytes(), Some(time))
+            .await?;
         let Some(trace) = whole.trace else {
             continue;
         };
         let text = written(usize::MAX, move || model::trace(&trace, whole.is_cut)).await?;
         bytes += text.len();
         if bytes > MAX_BYTES {
-            return Err(wrong("limit", "the traces have more than 64 MiB: ask for fewer"));
+            return Err(wrong(
+                "limit",
+                "the traces have more than 64 MiB: ask for fewer",
+            ));
         }
         traces.push(text);
     }
@@ -99,19 +145,45 @@ async fn search(mut call: Call) -> Result {
 
 /// Translates the parameters of a search to conditions that one span must meet.
 fn filter(call: &Call) -> Result<String> {
-    let service = call.params.get("service").ok_or_else(|| wrong("service", "it is missing: name a service"))?;
+    let service = call
+        .params
+        .get("service")
+        .ok_or_else(|| wrong("service", "it is missing: name a service"))?;
     let mut conditions = vec![format!("{SERVICE} = {}", quote(service))];
-    conditions.extend(call.params.get("operation").map(|name| format!("name = {}", quote(name))));
+    conditions.extend(
+        call.params
+            .get("operation")
+            .map(|name| format!("name = {}", quote(name))),
+    );
     for (name, op) in [("minDuration", ">="), ("maxDuration", "<=")] {
-        conditions.extend(call.duration(name)?.map(|nanos| format!("duration {op} {nanos}")));
+        conditions.extend(
+            call.duration(name)?
+                .map(|nanos| format!("duration {op} {nanos}")),
+        );
     }
-    let tags = call
-        .read("tags", "a JSON object of strings", |text| serde_json::from_str::<BTreeMap<String, String>>(text).ok())?;
-    let single = call.params.all("tag").map(|tag| tag.split_once(':').unwrap_or((tag, "")));
-    for (key, value) in tags.iter().flatten().map(|(key, value)| (&**key, &**value)).chain(single) {
-        let is_typed = matches!(serde_json::from_str(value), Ok(Json::Number(_) | Json::Bool(_)));
-        let spellings = [quote(value)].into_iter().chain(is_typed.then(|| value.to_owned()));
-        let tests = spellings.flat_map(|value| ["", "event"].map(|scope| format!("{scope}.{} = {value}", quote(key))));
+    let tags = call.read("tags", "a JSON object of strings", |text| {
+        serde_json::from_str::<BTreeMap<String, String>>(text).ok()
+    })?;
+    let single = call
+        .params
+        .all("tag")
+        .map(|tag| tag.split_once(':').unwrap_or((tag, "")));
+    for (key, value) in tags
+        .iter()
+        .flatten()
+        .map(|(key, value)| (&**key, &**value))
+        .chain(single)
+    {
+        let is_typed = matches!(
+            serde_json::from_str(value),
+            Ok(Json::Number(_) | Json::Bool(_))
+        );
+        let spellings = [quote(value)]
+            .into_iter()
+            .chain(is_typed.then(|| value.to_owned()));
+        let tests = spellings.flat_map(|value| {
+            ["", "event"].map(|scope| format!("{scope}.{} = {value}", quote(key)))
+        });
         conditions.push(match (key, value) {
             ("error", "true") => "(status = error || .error = true)".into(),
             ("otel.status_code", "OK" | "ERROR") => format!("status = {}", value.to_lowercase()),
@@ -129,10 +201,21 @@ async fn dependencies(mut call: Call) -> Result {
     let end = nanos(&call, "endTs", MILLI)?.unwrap_or(call.now) / MILLI;
     let length = (nanos(&call, "lookback", MILLI)?.unwrap_or(24 * HOUR) / MILLI).max(1);
     let parent = format!("parent.{SERVICE}");
-    let query = Query::parse(&format!("{{{parent} != {SERVICE}}} | count_over_time() by ({parent}, {SERVICE})"))?;
-    let params = Params { lookback_ms: length, ..Params::range(end, end, length) };
-    let (found, _) = call.querier.engine.traceql(&call.tenants, query.into(), params).await?;
-    let Value::Matrix(series) = call.noted(Scanned::default(), found).value else { return answer(&call, &[]) };
+    let query = Query::parse(&format!(
+        "{{{parent} != {SERVICE}}} | count_over_time() by ({parent}, {SERVICE})"
+    ))?;
+    let params = Params {
+        lookback_ms: length,
+        ..Params::range(end, end, length)
+    };
+    let (found, _) = call
+        .querier
+        .engine
+        .traceql(&call.tenants, query.into(), params)
+        .await?;
+    let Value::Matrix(series) = call.noted(Scanned::default(), found).value else {
+        return answer(&call, &[]);
+    };
     let links = series.iter().map(|one| {
         let calls = one.floats.iter().map(|(_, count)| *count as u64).sum::<u64>();
         json!({ "parent": one.labels.get(&parent), "child": one.labels.get(SERVICE), "callCount": calls }).to_string()

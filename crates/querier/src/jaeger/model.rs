@@ -1,5 +1,5 @@
-//! Writes a trace in Jaeger's JSON. Its times are microseconds. Fields that Jaeger lacks become tags, with the names that
-//! OpenTelemetry gives them.
+//! Writes a trace in Jaeger's JSON. Its times are microseconds. Fields that Jaeger lacks become
+//! tags, with the names that OpenTelemetry gives them.
 
 use bonghwa_model::spans::{SPAN_KINDS, STATUS_CODES};
 use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
@@ -12,13 +12,25 @@ use crate::otlp_json::base64;
 pub(super) fn trace(data: &TracesData, is_cut: bool) -> String {
     let (mut id, mut spans, mut processes) = (&[][..], Vec::new(), serde_json::Map::new());
     for (number, group) in (1..).zip(&data.resource_spans) {
-        let (process, attributes) = (format!("p{number}"), group.resource.iter().flat_map(|r| &r.attributes));
-        for (scope, one) in group.scope_spans.iter().flat_map(|scope| scope.spans.iter().map(move |one| (scope, one))) {
+        let (process, attributes) = (
+            format!("p{number}"),
+            group.resource.iter().flat_map(|r| &r.attributes),
+        );
+        for (scope, one) in group
+            .scope_spans
+            .iter()
+            .flat_map(|scope| scope.spans.iter().map(move |one| (scope, one)))
+        {
             id = &one.trace_id;
             spans.push(span(one, scope, &process).to_string());
         }
-        let (service, tags): (Vec<_>, Vec<_>) = attributes.map(attribute).partition(|tag| tag["key"] == "service.name");
-        let service = service.first().and_then(|tag| tag["value"].as_str()).unwrap_or("unknown_service");
+        let (service, tags): (Vec<_>, Vec<_>) = attributes
+            .map(attribute)
+            .partition(|tag| tag["key"] == "service.name");
+        let service = service
+            .first()
+            .and_then(|tag| tag["value"].as_str())
+            .unwrap_or("unknown_service");
         processes.insert(process, json!({ "serviceName": service, "tags": tags }));
     }
     let (id, spans, processes) = (hex::encode(id), spans.join(","), Value::Object(processes));
@@ -29,13 +41,21 @@ pub(super) fn trace(data: &TracesData, is_cut: bool) -> String {
 }
 
 fn span(span: &Span, scope: &ScopeSpans, process: &str) -> Value {
-    let parent = (!span.parent_span_id.is_empty()).then_some(("CHILD_OF", &span.trace_id, &span.parent_span_id));
-    let references =
-        parent.into_iter().chain(span.links.iter().map(|link| ("FOLLOWS_FROM", &link.trace_id, &link.span_id)));
-    let reference =
-        |(kind, trace, id)| json!({ "refType": kind, "traceID": hex::encode(trace), "spanID": hex::encode(id) });
+    let parent = (!span.parent_span_id.is_empty()).then_some((
+        "CHILD_OF",
+        &span.trace_id,
+        &span.parent_span_id,
+    ));
+    let references = parent.into_iter().chain(
+        span.links
+            .iter()
+            .map(|link| ("FOLLOWS_FROM", &link.trace_id, &link.span_id)),
+    );
+    let reference = |(kind, trace, id)| json!({ "refType": kind, "traceID": hex::encode(trace), "spanID": hex::encode(id) });
     let logs = span.events.iter().map(|event| {
-        let fields = [tag("event", json!(event.name))].into_iter().chain(event.attributes.iter().map(attribute));
+        let fields = [tag("event", json!(event.name))]
+            .into_iter()
+            .chain(event.attributes.iter().map(attribute));
         json!({ "timestamp": event.time_unix_nano / 1_000, "fields": Value::from_iter(fields) })
     });
     json!({
@@ -53,9 +73,17 @@ fn span(span: &Span, scope: &ScopeSpans, process: &str) -> Value {
 }
 
 fn tags(span: &Span, group: &ScopeSpans) -> Value {
-    let (status, scope) = (span.status.clone().unwrap_or_default(), group.scope.clone().unwrap_or_default());
-    let name =
-        |names: &[&'static str], code: i32| names.get(code as usize).filter(|_| code > 0).copied().unwrap_or_default();
+    let (status, scope) = (
+        span.status.clone().unwrap_or_default(),
+        group.scope.clone().unwrap_or_default(),
+    );
+    let name = |names: &[&'static str], code: i32| {
+        names
+            .get(code as usize)
+            .filter(|_| code > 0)
+            .copied()
+            .unwrap_or_default()
+    };
     let code = name(&STATUS_CODES, status.code).to_uppercase();
     let fields = [
         ("span.kind", name(&SPAN_KINDS, span.kind)),
@@ -64,7 +92,10 @@ fn tags(span: &Span, group: &ScopeSpans) -> Value {
         ("otel.scope.name", &scope.name),
         ("otel.scope.version", &scope.version),
     ];
-    let fields = fields.iter().filter(|(_, text)| !text.is_empty()).map(|(key, text)| tag(key, json!(text)));
+    let fields = fields
+        .iter()
+        .filter(|(_, text)| !text.is_empty())
+        .map(|(key, text)| tag(key, json!(text)));
     span.attributes
         .iter()
         .map(attribute)
@@ -96,7 +127,11 @@ fn plain(value: Option<&AnyValue>) -> Value {
         Some(Any::DoubleValue(value)) => json!(value),
         Some(Any::BytesValue(bytes)) => json!(base64(bytes)),
         Some(Any::ArrayValue(array)) => array.values.iter().map(|item| plain(Some(item))).collect(),
-        Some(Any::KvlistValue(map)) => map.values.iter().map(|pair| (&pair.key, plain(pair.value.as_ref()))).collect(),
+        Some(Any::KvlistValue(map)) => map
+            .values
+            .iter()
+            .map(|pair| (&pair.key, plain(pair.value.as_ref())))
+            .collect(),
         _ => Value::Null,
     }
 }

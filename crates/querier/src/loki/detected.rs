@@ -22,14 +22,27 @@ pub(super) async fn labels(mut call: Call) -> Result {
     for (name, value) in streams.keys().flat_map(Labels::iter) {
         values.entry(name).or_default().insert(value);
     }
-    let labels = values.iter().map(|(name, values)| json!({ "label": name, "cardinality": values.len() }));
+    let labels = values
+        .iter()
+        .map(|(name, values)| json!({ "label": name, "cardinality": values.len() }));
     call.json(json!({ "detectedLabels": Value::from_iter(labels) }))
 }
 
 /// Detects fields, such as JSON keys, in the newest log lines that the request selects.
 async fn detect(call: &mut Call) -> Result<Fields> {
-    let (selector, time, limit) = (call.selector()?, call.range_of_lines()?, call.limit("line_limit", DEFAULT_LIMIT)?);
-    let lines = call.lines(LinesQuery { selector, time, direction: Direction::Backward, limit }).await?;
+    let (selector, time, limit) = (
+        call.selector()?,
+        call.range_of_lines()?,
+        call.limit("line_limit", DEFAULT_LIMIT)?,
+    );
+    let lines = call
+        .lines(LinesQuery {
+            selector,
+            time,
+            direction: Direction::Backward,
+            limit,
+        })
+        .await?;
     let detected = written(lines.iter().map(|line| line.text.len()).sum(), move || {
         let mut fields = Fields::default();
         lines.iter().for_each(|line| fields.add(line));
@@ -52,7 +65,10 @@ pub(super) async fn fields(mut call: Call) -> Result {
 }
 
 pub(super) async fn values(Path(name): Path<String>, mut call: Call) -> Result {
-    let (limit, field) = (call.limit("limit", DEFAULT_LIMIT)?, detect(&mut call).await?.0.remove(&name));
+    let (limit, field) = (
+        call.limit("limit", DEFAULT_LIMIT)?,
+        detect(&mut call).await?.0.remove(&name),
+    );
     call.json(
         json!({ "values": Value::from_iter(field.unwrap_or_default().values.into_iter().take(limit)), "limit": limit }),
     )
@@ -61,7 +77,13 @@ pub(super) async fn values(Path(name): Path<String>, mut call: Call) -> Result {
 pub(super) async fn patterns(mut call: Call) -> Result {
     let time = call.range_of_lines()?;
     let step = call.step(&time)?.max(SECOND);
-    let query = CountsQuery { selector: call.selector()?, time, step, by: CountBy::Pattern, needs_bytes: false };
+    let query = CountsQuery {
+        selector: call.selector()?,
+        time,
+        step,
+        by: CountBy::Pattern,
+        needs_bytes: false,
+    };
     let mut patterns = Vec::from_iter(call.count(query).await?);
     patterns.sort_by_cached_key(|(_, steps)| -total(steps).lines as i64);
     let shown = patterns.iter().take(MAX_PATTERNS).map(|(labels, steps)| {

@@ -32,12 +32,18 @@ pub(crate) fn routes() -> Router<Querier> {
         .route("/patterns", get_or_post(detected::patterns))
         .route("/detected_labels", get_or_post(detected::labels))
         .route("/detected_fields", get_or_post(detected::fields))
-        .route("/detected_field/{name}/values", get_or_post(detected::values))
+        .route(
+            "/detected_field/{name}/values",
+            get_or_post(detected::values),
+        )
         .route("/format_query", get_or_post(status::format))
         .route("/status/buildinfo", get_or_post(status::build))
         .route("/drilldown-limits", get_or_post(status::limits))
         .route("/tail", get(tail::tail));
-    let deletes = get(delete::list).post(delete::create).put(delete::create).delete(delete::cancel);
+    let deletes = get(delete::list)
+        .post(delete::create)
+        .put(delete::create)
+        .delete(delete::cancel);
     // Grafana 12.3.1 sends requests whose path has the prefix `/loki/api/v1` twice.
     let doubled = Router::new().nest("/loki/api/v1/loki/api/v1", api.clone());
     doubled.nest("/loki/api/v1", api.route("/delete", deletes))

@@ -9,7 +9,9 @@ use crate::call::{Call, MAX_LINES, Result};
 const VERSION: &str = "3.6.0";
 
 pub(super) async fn format(call: Call) -> Result {
-    call.json(json!({ "status": "success", "data": bonghwa_logql::formatted(call.params.query()?)? }))
+    call.json(
+        json!({ "status": "success", "data": bonghwa_logql::formatted(call.params.query()?)? }),
+    )
 }
 
 pub(super) async fn build(call: Call) -> Result {

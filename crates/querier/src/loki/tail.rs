@@ -1,5 +1,5 @@
-//! Serves a live tail over a WebSocket. Log lines wait in a bounded queue. If the client is too slow, the oldest lines
-//! are dropped, and the next message lists them.
+//! Serves a live tail over a WebSocket. Log lines wait in a bounded queue. If the client is too
+//! slow, the oldest lines are dropped, and the next message lists them.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
@@ -31,11 +31,13 @@ const POLL: Duration = Duration::from_millis(100);
 const PING: Duration = Duration::from_secs(10);
 /// The connection is closed if the client reads nothing for this long.
 const STALLED: Duration = Duration::from_secs(300);
-/// The maximum number of lines that a live tail fetches in one poll. If more arrived, only the newest are sent.
+/// The maximum number of lines that a live tail fetches in one poll. If more arrived, only the
+/// newest are sent.
 const ROUND_LINES: usize = 10_000;
 const QUEUE_BYTES: usize = 8 << 20;
 const MESSAGE_BYTES: usize = 256 << 10;
-/// The maximum size of the list of dropped lines in a live tail message. Further dropped lines are only counted.
+/// The maximum size of the list of dropped lines in a live tail message. Further dropped lines are
+/// only counted.
 const DROPPED_BYTES: usize = 128 << 10;
 
 static TAILS: Semaphore = Semaphore::const_new(32);
@@ -46,30 +48,66 @@ pub struct Closing(pub Shared<BoxFuture<'static, ()>>);
 
 pub(super) async fn tail(State(querier): State<Querier>, mut request: Request) -> Result {
     let response = create_response_with_body(&request, Body::empty);
-    let response = response.map_err(|error| ApiError::bad(format!("{error}: connect with a WebSocket client")))?;
+    let response = response
+        .map_err(|error| ApiError::bad(format!("{error}: connect with a WebSocket client")))?;
     if is_foreign(request.headers()) {
-        let message = "a page of another origin may not tail logs: send no Origin, or one that equals Host";
+        let message =
+            "a page of another origin may not tail logs: send no Origin, or one that equals Host";
         return Err(ApiError::new(StatusCode::FORBIDDEN, "forbidden", message).into());
     }
-    let (upgrade, closing) = (hyper::upgrade::on(&mut request), request.extensions_mut().remove::<Closing>());
+    let (upgrade, closing) = (
+        hyper::upgrade::on(&mut request),
+        request.extensions_mut().remove::<Closing>(),
+    );
     let call = Call::from_request(request, &querier).await?;
     let delay = call.duration("delay_for")?.unwrap_or(0);
     if delay > 5 * SECOND {
         return Err(wrong("delay_for", "it may be at most 5 seconds"));
     }
-    let full =
-        |_| ApiError::new(StatusCode::TOO_MANY_REQUESTS, "busy", "this querier serves 32 tails already: close one");
+    let full = |_| {
+        ApiError::new(
+            StatusCode::TOO_MANY_REQUESTS,
+            "busy",
+            "this querier serves 32 tails already: close one",
+        )
+    };
     let permit = TAILS.try_acquire().map_err(full)?;
-    let (selector, limit) = (Selector::parse(call.params.query()?)?.into(), call.limit("limit", 100)?);
-    let time = call.time("start")?.unwrap_or(call.now - call.duration("since")?.unwrap_or(HOUR))..=i64::MAX;
-    let query = LinesQuery { selector, time, direction: Direction::Backward, limit };
-    let Round { lines, positions, .. } = querier.engine.follow(&call.tenants, query.clone(), None).await?;
-    let live = Live { call, delay, queue: Mutex::default(), changed: Notify::new() };
+    let (selector, limit) = (
+        Selector::parse(call.params.query()?)?.into(),
+        call.limit("limit", 100)?,
+    );
+    let time = call
+        .time("start")?
+        .unwrap_or(call.now - call.duration("since")?.unwrap_or(HOUR))..=i64::MAX;
+    let query = LinesQuery {
+        selector,
+        time,
+        direction: Direction::Backward,
+        limit,
+    };
+    let Round {
+        lines, positions, ..
+    } = querier
+        .engine
+        .follow(&call.tenants, query.clone(), None)
+        .await?;
+    let live = Live {
+        call,
+        delay,
+        queue: Mutex::default(),
+        changed: Notify::new(),
+    };
     live.change(|queue| queue.add(lines));
     let serve = async move {
-        let (Ok(connection), _permit) = (upgrade.await, permit) else { return };
-        let config = WebSocketConfig::default().max_message_size(Some(4096)).max_frame_size(Some(4096));
-        let socket = WebSocketStream::from_raw_socket(TokioIo::new(connection), Role::Server, Some(config)).await;
+        let (Ok(connection), _permit) = (upgrade.await, permit) else {
+            return;
+        };
+        let config = WebSocketConfig::default()
+            .max_message_size(Some(4096))
+            .max_frame_size(Some(4096));
+        let socket =
+            WebSocketStream::from_raw_socket(TokioIo::new(connection), Role::Server, Some(config))
+                .await;
         let (mut writer, mut reader) = socket.split();
         let (code, mut reason) = tokio::select! {
             error = live.follow(query, positions) => (CloseCode::Error, error.to_string()),
@@ -81,22 +119,34 @@ pub(super) async fn tail(State(querier): State<Querier>, mut request: Request) -
         };
         // A WebSocket close frame has room for a reason of 123 bytes.
         reason.truncate(reason.floor_char_boundary(123));
-        let _ =
-            seam::timeout(POLL, writer.send(Message::Close(Some(CloseFrame { code, reason: reason.into() })))).await;
+        let _ = seam::timeout(
+            POLL,
+            writer.send(Message::Close(Some(CloseFrame {
+                code,
+                reason: reason.into(),
+            }))),
+        )
+        .await;
     };
     seam::spawn(serve).detach();
     Ok(response)
 }
 
-/// Browsers let any page open a WebSocket to any server, so the server must check the page's origin.
+/// Browsers let any page open a WebSocket to any server, so the server must check the page's
+/// origin.
 fn is_foreign(headers: &HeaderMap) -> bool {
-    let text = |name| headers.get(name).map(|value| value.to_str().unwrap_or_default());
+    let text = |name| {
+        headers
+            .get(name)
+            .map(|value| value.to_str().unwrap_or_default())
+    };
     text(header::ORIGIN).is_some_and(|origin| origin.split("://").nth(1) != text(header::HOST))
 }
 
 struct Live {
     call: Call,
-    /// A log line is held back until it is this many nanoseconds old, so that late lines can still be sent in order.
+    /// A log line is held back until it is this many nanoseconds old, so that late lines can still
+    /// be sent in order.
     delay: i64,
     queue: Mutex<Queue>,
     changed: Notify,
@@ -107,25 +157,41 @@ impl Live {
         change(&mut self.queue.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Polls for new log lines and queues them, until a query fails with an error that cannot be retried.
+    /// Polls for new log lines and queues them, until a query fails with an error that cannot be
+    /// retried.
     async fn follow(&self, query: LinesQuery, mut positions: Positions) -> QueryError {
-        let query = LinesQuery { time: 0..=i64::MAX, limit: ROUND_LINES, ..query };
+        let query = LinesQuery {
+            time: 0..=i64::MAX,
+            limit: ROUND_LINES,
+            ..query
+        };
         loop {
             self.changed.notify_one();
             seam::sleep(POLL).await;
-            let round =
-                match self.call.querier.engine.follow(&self.call.tenants, query.clone(), Some(positions.clone())).await
-                {
-                    Ok(round) => round,
-                    Err(error) if error.retryable() => continue,
-                    Err(error) => return error,
-                };
+            let round = match self
+                .call
+                .querier
+                .engine
+                .follow(&self.call.tenants, query.clone(), Some(positions.clone()))
+                .await
+            {
+                Ok(round) => round,
+                Err(error) if error.retryable() => continue,
+                Err(error) => return error,
+            };
             positions = round.positions;
             self.change(|queue| {
-                // If the poll skipped lines, their labels are unknown. Report them as one dropped entry without labels.
+                // If the poll skipped lines, their labels are unknown. Report them as one dropped
+                // entry without labels.
                 if round.has_gap || round.left_out > 0 {
-                    let time = round.lines.last().map_or_else(seam::unix_nanos, |line| line.time);
-                    queue.note_dropped(&Line { time, ..Line::default() });
+                    let time = round
+                        .lines
+                        .last()
+                        .map_or_else(seam::unix_nanos, |line| line.time);
+                    queue.note_dropped(&Line {
+                        time,
+                        ..Line::default()
+                    });
                     queue.dropped_count += round.left_out.saturating_sub(1);
                 }
                 queue.add(round.lines);
@@ -137,11 +203,23 @@ impl Live {
     async fn send(&self, writer: &mut (impl Sink<Message> + Unpin)) -> Option<()> {
         let mut sent = seam::now();
         loop {
-            let until = if self.delay > 0 { seam::unix_nanos() - self.delay } else { i64::MAX };
-            let message = self.change(|queue| queue.message(until, self.call.categorizes())).map(Message::text);
-            match message.or_else(|| (sent.elapsed() > PING).then(|| Message::Ping(Default::default()))) {
+            let until = if self.delay > 0 {
+                seam::unix_nanos() - self.delay
+            } else {
+                i64::MAX
+            };
+            let message = self
+                .change(|queue| queue.message(until, self.call.categorizes()))
+                .map(Message::text);
+            match message
+                .or_else(|| (sent.elapsed() > PING).then(|| Message::Ping(Default::default())))
+            {
                 Some(message) => {
-                    sent = seam::timeout(STALLED, writer.send(message)).await.ok()?.ok().map(|()| seam::now())?
+                    sent = seam::timeout(STALLED, writer.send(message))
+                        .await
+                        .ok()?
+                        .ok()
+                        .map(|()| seam::now())?
                 }
                 None => self.changed.notified().await,
             }
@@ -176,26 +254,46 @@ impl Queue {
     }
 
     fn take(&mut self, until: i64) -> Option<Line> {
-        self.lines.pop_front_if(|line| line.time <= until).inspect(|line| self.bytes -= bytes_of(line))
+        self.lines
+            .pop_front_if(|line| line.time <= until)
+            .inspect(|line| self.bytes -= bytes_of(line))
     }
 
     fn note_dropped(&mut self, line: &Line) {
         self.dropped_count += 1;
         if self.dropped.len() < DROPPED_BYTES {
-            self.dropped +=
-                &format!(r#"{{"labels":{},"timestamp":"{}"}},"#, labels(line, &[Category::Stream]), line.time);
+            self.dropped += &format!(
+                r#"{{"labels":{},"timestamp":"{}"}},"#,
+                labels(line, &[Category::Stream]),
+                line.time
+            );
         }
     }
 
     /// Builds the next WebSocket message from the queued log lines with timestamps up to `until`.
     fn message(&mut self, until: i64, categorizes: bool) -> Option<String> {
         let left = self.bytes.saturating_sub(MESSAGE_BYTES);
-        let lines = Vec::from_iter(std::iter::from_fn(|| if self.bytes > left { self.take(until) } else { None }));
-        let (dropped, count) = (std::mem::take(&mut self.dropped), std::mem::take(&mut self.dropped_count));
-        let mut message = format!(r#"{{{}"streams":"#, if categorizes { CATEGORIZED } else { "" });
+        let lines = Vec::from_iter(std::iter::from_fn(|| {
+            if self.bytes > left {
+                self.take(until)
+            } else {
+                None
+            }
+        }));
+        let (dropped, count) = (
+            std::mem::take(&mut self.dropped),
+            std::mem::take(&mut self.dropped_count),
+        );
+        let mut message = format!(
+            r#"{{{}"streams":"#,
+            if categorizes { CATEGORIZED } else { "" }
+        );
         streams(&mut message, &lines, categorizes);
         if count > 0 {
-            message += &format!(r#","dropped_entries":[{}],"dropped_count":{count}"#, dropped.trim_end_matches(','));
+            message += &format!(
+                r#","dropped_entries":[{}],"dropped_count":{count}"#,
+                dropped.trim_end_matches(',')
+            );
         }
         (count > 0 || !lines.is_empty()).then(|| message + "}")
     }

@@ -1,4 +1,5 @@
-//! Writes responses in Prometheus' format. Large responses are written directly as text, without a JSON tree.
+//! Writes responses in Prometheus' format. Large responses are written directly as text, without a
+//! JSON tree.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -13,11 +14,13 @@ use serde_json::json;
 use crate::error::ApiError;
 use crate::partial::Partial;
 
-/// Answers with more values than this are written on a separate thread, so that they do not block other requests.
+/// Answers with more values than this are written on a separate thread, so that they do not block
+/// other requests.
 const FEW: usize = 4096;
 /// The approximate size of one value and its timestamp in the response, in bytes.
 const VALUE_BYTES: usize = 32;
-/// The maximum number of warnings, and of info messages, in a response. Prometheus has the same limit.
+/// The maximum number of warnings, and of info messages, in a response. Prometheus has the same
+/// limit.
 const MOST_ANNOTATIONS: usize = 10;
 /// How the body of an answer begins.
 pub(crate) const START: &str = r#"{"status":"success","data":"#;
@@ -49,7 +52,11 @@ pub(crate) struct Told {
 }
 
 /// Builds a successful API response.
-pub(crate) fn success(data: serde_json::Value, warnings: Vec<String>, partial: &Partial) -> Response {
+pub(crate) fn success(
+    data: serde_json::Value,
+    warnings: Vec<String>,
+    partial: &Partial,
+) -> Response {
     envelope(format!("{START}{data}"), warnings, Vec::new(), partial)
 }
 
@@ -61,7 +68,13 @@ pub(crate) async fn written<T: Send + 'static>(
     if values <= FEW {
         return Ok(write());
     }
-    let stopped = || ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", "writing the answer was stopped");
+    let stopped = || {
+        ApiError::new(
+            StatusCode::INTERNAL_SERVER_ERROR,
+            "internal",
+            "writing the answer was stopped",
+        )
+    };
     seam::blocking(write).await.ok_or_else(stopped)
 }
 
@@ -81,19 +94,33 @@ pub(crate) async fn listed<T: Send + 'static>(
         list(&mut body, &items, write);
         body
     });
-    let warnings = if cut { vec![TRUNCATED.to_owned()] } else { Vec::new() };
+    let warnings = if cut {
+        vec![TRUNCATED.to_owned()]
+    } else {
+        Vec::new()
+    };
     Ok(envelope(body.await?, warnings, Vec::new(), partial))
 }
 
 /// Builds the response for a query result.
-pub(crate) async fn query(answer: Answer, shape: Shape, partial: &Partial) -> Result<Response, ApiError> {
-    let Annotations { warnings, infos, .. } = &answer.annotations;
+pub(crate) async fn query(
+    answer: Answer,
+    shape: Shape,
+    partial: &Partial,
+) -> Result<Response, ApiError> {
+    let Annotations {
+        warnings, infos, ..
+    } = &answer.annotations;
     let (mut warnings, infos) = (shortened(warnings, "warning"), shortened(infos, "info"));
     let (series, values) = match &answer.value {
         Value::Vector(samples) => (samples.len(), samples.len()),
-        Value::Matrix(series) => {
-            (series.len(), series.iter().map(|one| 1 + one.floats.len() + one.histograms.len()).sum())
-        }
+        Value::Matrix(series) => (
+            series.len(),
+            series
+                .iter()
+                .map(|one| 1 + one.floats.len() + one.histograms.len())
+                .sum(),
+        ),
         Value::Scalar(_) | Value::String(_) => (0, 0),
     };
     let shown = if shape.limit > 0 && series > shape.limit {
@@ -104,7 +131,10 @@ pub(crate) async fn query(answer: Answer, shape: Shape, partial: &Partial) -> Re
     };
     let body = written(values, move || {
         let mut body = String::with_capacity(START.len() + (values + 8) * VALUE_BYTES);
-        body += &format!(r#"{START}{{"resultType":"{}","result":"#, kind(&answer.value));
+        body += &format!(
+            r#"{START}{{"resultType":"{}","result":"#,
+            kind(&answer.value)
+        );
         value(&mut body, &answer.value, shape.time, shown);
         if let Some(stats) = shape.stats {
             body += &format!(r#","stats":{stats}"#);
@@ -119,12 +149,20 @@ pub(crate) async fn query(answer: Answer, shape: Shape, partial: &Partial) -> Re
 fn shortened(all: &[String], kind: &str) -> Vec<String> {
     let mut shown: Vec<String> = all.iter().take(MOST_ANNOTATIONS).cloned().collect();
     if all.len() > MOST_ANNOTATIONS {
-        shown.push(format!("{} more {kind} annotations omitted", all.len() - MOST_ANNOTATIONS));
+        shown.push(format!(
+            "{} more {kind} annotations omitted",
+            all.len() - MOST_ANNOTATIONS
+        ));
     }
     shown
 }
 
-pub(crate) fn envelope(mut body: String, mut warnings: Vec<String>, infos: Vec<String>, partial: &Partial) -> Response {
+pub(crate) fn envelope(
+    mut body: String,
+    mut warnings: Vec<String>,
+    infos: Vec<String>,
+    partial: &Partial,
+) -> Response {
     if !partial.is_whole() {
         warnings.push(format!("the answer is partial: {}", partial.message()));
     }
@@ -134,7 +172,12 @@ pub(crate) fn envelope(mut body: String, mut warnings: Vec<String>, infos: Vec<S
         }
     }
     body.push('}');
-    (partial.header(), [(header::CONTENT_TYPE, "application/json")], body).into_response()
+    (
+        partial.header(),
+        [(header::CONTENT_TYPE, "application/json")],
+        body,
+    )
+        .into_response()
 }
 
 fn kind(value: &Value) -> &'static str {
@@ -149,9 +192,13 @@ fn kind(value: &Value) -> &'static str {
 fn value(out: &mut String, value: &Value, time: i64, shown: usize) {
     match value {
         // Unlike samples, scalars are written without an exponent.
-        Value::Scalar(number) => *out += &format!("[{},\"{}\"]", format_seconds(time), number::format(*number)),
+        Value::Scalar(number) => {
+            *out += &format!("[{},\"{}\"]", format_seconds(time), number::format(*number))
+        }
         Value::String(text) => *out += &format!("[{},{}]", format_seconds(time), json!(text)),
-        Value::Vector(samples) => list(out, &samples[..shown], |out, sample| vector(out, sample, time)),
+        Value::Vector(samples) => list(out, &samples[..shown], |out, sample| {
+            vector(out, sample, time)
+        }),
         Value::Matrix(series) => list(out, &series[..shown], matrix),
     }
 }
@@ -178,7 +225,11 @@ fn vector(out: &mut String, sample: &Sample, time: i64) {
             float(out, time, *number);
         }
         Point::Histogram(histogram) => {
-            *out += &format!(r#""histogram":[{},{}]"#, format_seconds(time), histogram.to_json());
+            *out += &format!(
+                r#""histogram":[{},{}]"#,
+                format_seconds(time),
+                histogram.to_json()
+            );
         }
     }
     out.push('}');
@@ -189,7 +240,9 @@ fn matrix(out: &mut String, series: &SeriesPoints) {
     series.labels.push_json(out);
     if !series.floats.is_empty() {
         out.push_str(r#","values":"#);
-        list(out, &series.floats, |out, (time, number)| float(out, *time, *number));
+        list(out, &series.floats, |out, (time, number)| {
+            float(out, *time, *number)
+        });
     }
     if !series.histograms.is_empty() {
         out.push_str(r#","histograms":"#);
@@ -208,7 +261,15 @@ fn float(out: &mut String, time: i64, value: f64) {
     out.push_str("\"]");
 }
 
-pub(crate) fn stats(stats: &Stats, Told { steps, preparing, queued, evaluating }: Told) -> serde_json::Value {
+pub(crate) fn stats(
+    stats: &Stats,
+    Told {
+        steps,
+        preparing,
+        queued,
+        evaluating,
+    }: Told,
+) -> serde_json::Value {
     let mut samples = json!({
         "totalQueryableSamples": stats.steps.iter().map(|(_, samples)| samples).sum::<u64>(),
         "peakSamples": stats.peak_points,
@@ -217,7 +278,9 @@ pub(crate) fn stats(stats: &Stats, Told { steps, preparing, queued, evaluating }
     if let Some((start, end, step)) = steps {
         // Steps that came from the results cache report zero samples read.
         let taken: HashMap<i64, u64> = stats.steps.iter().copied().collect();
-        let times = (0..).map(|number| start + number * step.max(1)).take_while(|time| *time <= end);
+        let times = (0..)
+            .map(|number| start + number * step.max(1))
+            .take_while(|time| *time <= end);
         let of = |time: i64| json!([time as f64 / 1e3, taken.get(&time).copied().unwrap_or(0)]);
         samples["totalQueryableSamplesPerStep"] = times.map(of).collect();
     }

@@ -1,6 +1,6 @@
-//! Cardinality endpoints: Mimir's `cardinality/{label_names,label_values,active_series}` and Prometheus' `status/tsdb`.
-//! They cover the last two hours, or `start` to `end`. The range is approximate: a tail or part of a block that
-//! overlaps it is counted whole.
+//! Cardinality endpoints: Mimir's `cardinality/{label_names,label_values,active_series}` and
+//! Prometheus' `status/tsdb`. They cover the last two hours, or `start` to `end`. The range is
+//! approximate: a tail or part of a block that overlaps it is counted whole.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -19,7 +19,8 @@ use crate::error::ApiError;
 use crate::partial::Partial;
 use crate::{Querier, request};
 
-/// The default time range for counting series, in milliseconds. Prometheus keeps about this much data in memory.
+/// The default time range for counting series, in milliseconds. Prometheus keeps about this much
+/// data in memory.
 const WINDOW_MS: i64 = 2 * 3_600_000;
 /// The default and maximum of the `limit` parameter in Mimir's cardinality endpoints.
 const MIMIR: (usize, usize) = (20, 500);
@@ -28,14 +29,30 @@ const TSDB: (usize, usize) = (10, 10_000);
 
 /// Builds the query for the series in the requested time window.
 fn recent(params: &Params) -> Result<SeriesQuery, ApiError> {
-    let selector = |text: &str| parse_matchers(text).map_err(|error| invalid("selector", error.to_string()));
-    let matchers = params.get("selector").map(selector).transpose()?.unwrap_or_default();
+    let selector =
+        |text: &str| parse_matchers(text).map_err(|error| invalid("selector", error.to_string()));
+    let matchers = params
+        .get("selector")
+        .map(selector)
+        .transpose()?
+        .unwrap_or_default();
     let end = params.time("end")?.unwrap_or_else(now);
-    let range = (params.time("start")?.unwrap_or(end.saturating_sub(WINDOW_MS)), end);
+    let range = (
+        params
+            .time("start")?
+            .unwrap_or(end.saturating_sub(WINDOW_MS)),
+        end,
+    );
     if range.0 > range.1 {
-        return Err(invalid("end", "end timestamp must not be before start time".to_owned()));
+        return Err(invalid(
+            "end",
+            "end timestamp must not be before start time".to_owned(),
+        ));
     }
-    Ok(SeriesQuery { matchers: vec![matchers], range })
+    Ok(SeriesQuery {
+        matchers: vec![matchers],
+        range,
+    })
 }
 
 /// Counts the series in the window by label value.
@@ -45,8 +62,15 @@ async fn counts(
     query: SeriesQuery,
 ) -> Result<(MetricsAnswer<Cardinality>, Partial), ApiError> {
     let (tenants, stale) = (request::tenants(&params.headers)?, querier.stale());
-    let mut found = querier.engine.cardinality(&tenants, query).await.map_err(ApiError::prometheus)?;
-    let partial = Partial { missing: std::mem::take(&mut found.missing), stale: stale.max(querier.stale()) };
+    let mut found = querier
+        .engine
+        .cardinality(&tenants, query)
+        .await
+        .map_err(ApiError::prometheus)?;
+    let partial = Partial {
+        missing: std::mem::take(&mut found.missing),
+        stale: stale.max(querier.stale()),
+    };
     Ok((found, partial))
 }
 
@@ -57,7 +81,12 @@ fn size(counts: &Counts) -> usize {
 
 /// Builds a response in Mimir's format, without the usual `status` and `data` wrapper.
 fn bare(body: String, partial: &Partial) -> Response {
-    (partial.header(), [(header::CONTENT_TYPE, "application/json")], body).into_response()
+    (
+        partial.header(),
+        [(header::CONTENT_TYPE, "application/json")],
+        body,
+    )
+        .into_response()
 }
 
 /// Reads the `limit` parameter and checks its bounds.
@@ -65,7 +94,10 @@ fn limit(params: &Params, (usual, most): (usize, usize)) -> Result<usize, ApiErr
     match params.limit()? {
         0 if params.get("limit").is_none() => Ok(usual),
         limit if limit <= most => Ok(limit),
-        limit => Err(invalid("limit", format!("{limit} is above the maximum of {most}"))),
+        limit => Err(invalid(
+            "limit",
+            format!("{limit} is above the maximum of {most}"),
+        )),
     }
 }
 
@@ -78,14 +110,24 @@ fn top<N: Ord>(counts: impl IntoIterator<Item = (N, u64)>, limit: usize) -> Vec<
 }
 
 /// Returns how many values each label has.
-pub(crate) async fn label_names(State(querier): State<Querier>, request: Request<Body>) -> Result<Response, ApiError> {
+pub(crate) async fn label_names(
+    State(querier): State<Querier>,
+    request: Request<Body>,
+) -> Result<Response, ApiError> {
     let params = Params::read(request).await?;
     let limit = limit(&params, MIMIR)?;
     let (found, partial) = counts(&querier, &params, recent(&params)?).await?;
     let values = &found.answer.values;
-    let shown = top(values.iter().map(|(name, values)| (name, values.len() as u64)), limit);
-    let shown: Vec<Value> =
-        shown.into_iter().map(|(name, count)| json!({ "label_name": name, "label_values_count": count })).collect();
+    let shown = top(
+        values
+            .iter()
+            .map(|(name, values)| (name, values.len() as u64)),
+        limit,
+    );
+    let shown: Vec<Value> = shown
+        .into_iter()
+        .map(|(name, count)| json!({ "label_name": name, "label_values_count": count }))
+        .collect();
     let body = json!({
         "label_values_count_total": size(values),
         "label_names_count": values.len(),
@@ -95,16 +137,27 @@ pub(crate) async fn label_names(State(querier): State<Querier>, request: Request
 }
 
 /// Returns the number of series for each value of the requested labels.
-pub(crate) async fn label_values(State(querier): State<Querier>, request: Request<Body>) -> Result<Response, ApiError> {
+pub(crate) async fn label_values(
+    State(querier): State<Querier>,
+    request: Request<Body>,
+) -> Result<Response, ApiError> {
     let params = Params::read(request).await?;
     let limit = limit(&params, MIMIR)?;
     let asked: BTreeSet<String> = params.all("label_names[]").map(unescape).collect();
     if asked.is_empty() || asked.contains("") {
-        return Err(invalid("label_names[]", "name one label at least".to_owned()));
+        return Err(invalid(
+            "label_names[]",
+            "name one label at least".to_owned(),
+        ));
     }
     let (mut found, partial) = counts(&querier, &params, recent(&params)?).await?;
-    let (series, values) = (found.answer.series, std::mem::take(&mut found.answer.values));
-    let body = answers::written(size(&values), move || values_of(&asked, series, &values, limit).to_string());
+    let (series, values) = (
+        found.answer.series,
+        std::mem::take(&mut found.answer.values),
+    );
+    let body = answers::written(size(&values), move || {
+        values_of(&asked, series, &values, limit).to_string()
+    });
     Ok(bare(body.await?, &partial))
 }
 
@@ -114,8 +167,10 @@ fn values_of(asked: &BTreeSet<String>, all: u64, values: &Counts, limit: usize) 
         let values = values.get(name).unwrap_or(&none);
         let series: u64 = values.values().sum();
         let shown = top(values.iter().map(|(value, count)| (value, *count)), limit);
-        let shown: Vec<Value> =
-            shown.into_iter().map(|(value, count)| json!({ "label_value": value, "series_count": count })).collect();
+        let shown: Vec<Value> = shown
+            .into_iter()
+            .map(|(value, count)| json!({ "label_value": value, "series_count": count }))
+            .collect();
         let text = json!({
             "label_name": name,
             "label_values_count": values.len(),
@@ -138,15 +193,31 @@ pub(crate) async fn active_series(
 ) -> Result<Response, ApiError> {
     let params = Params::read(request).await?;
     if params.get("selector").is_none() {
-        return Err(invalid("selector", "it is missing: send the selector of the series to show".to_owned()));
+        return Err(invalid(
+            "selector",
+            "it is missing: send the selector of the series to show".to_owned(),
+        ));
     }
-    let (tenants, query, stale) = (request::tenants(&params.headers)?, recent(&params)?, querier.stale());
-    let mut found = querier.engine.series(&tenants, query).await.map_err(ApiError::prometheus)?;
-    let partial = Partial { missing: std::mem::take(&mut found.missing), stale: stale.max(querier.stale()) };
+    let (tenants, query, stale) = (
+        request::tenants(&params.headers)?,
+        recent(&params)?,
+        querier.stale(),
+    );
+    let mut found = querier
+        .engine
+        .series(&tenants, query)
+        .await
+        .map_err(ApiError::prometheus)?;
+    let partial = Partial {
+        missing: std::mem::take(&mut found.missing),
+        stale: stale.max(querier.stale()),
+    };
     let series = std::mem::take(&mut found.answer);
     let body = answers::written(series.len(), move || {
         let mut body = r#"{"data":"#.to_owned();
-        answers::list(&mut body, &series, |out, labels: &Labels| labels.push_json(out));
+        answers::list(&mut body, &series, |out, labels: &Labels| {
+            labels.push_json(out)
+        });
         body.push('}');
         body
     });
@@ -154,30 +225,61 @@ pub(crate) async fn active_series(
 }
 
 /// Reports the metrics and labels with the most series. Bonghwa has no chunks to count.
-pub(crate) async fn tsdb(State(querier): State<Querier>, request: Request<Body>) -> Result<Response, ApiError> {
+pub(crate) async fn tsdb(
+    State(querier): State<Querier>,
+    request: Request<Body>,
+) -> Result<Response, ApiError> {
     let params = Params::read(request).await?;
     let limit = limit(&params, TSDB)?;
     let query = recent(&params)?;
     let range = query.range;
     let (mut found, partial) = counts(&querier, &params, query).await?;
-    let (series, values) = (found.answer.series, std::mem::take(&mut found.answer.values));
+    let (series, values) = (
+        found.answer.series,
+        std::mem::take(&mut found.answer.values),
+    );
     let data = answers::written(size(&values), move || head(series, &values, range, limit)).await?;
     Ok(answers::success(data, Vec::new(), &partial))
 }
 
 fn head(series: u64, values: &Counts, range: (i64, i64), limit: usize) -> Value {
     let list = |counts: Vec<(&str, u64)>| -> Vec<Value> {
-        counts.into_iter().map(|(name, value)| json!({ "name": name, "value": value })).collect()
+        counts
+            .into_iter()
+            .map(|(name, value)| json!({ "name": name, "value": value }))
+            .collect()
     };
     let of_names = values.get(METRIC_NAME).into_iter().flatten();
     let by_metric = top(of_names.map(|(name, count)| (name.as_str(), *count)), limit);
-    let by_label = top(values.iter().map(|(name, values)| (name.as_str(), values.len() as u64)), limit);
-    let bytes = |values: &HashMap<String, u64>| values.iter().map(|(value, count)| value.len() as u64 * count).sum();
-    let by_bytes = top(values.iter().map(|(name, values)| (name.as_str(), bytes(values))), limit);
-    let pairs =
-        values.iter().flat_map(|(name, values)| values.iter().map(move |(value, count)| ((name, value), *count)));
-    let by_pair = top(pairs, limit).into_iter().map(|((name, value), count)| (format!("{name}={value}"), count));
-    let by_pair: Vec<Value> = by_pair.map(|(name, value)| json!({ "name": name, "value": value })).collect();
+    let by_label = top(
+        values
+            .iter()
+            .map(|(name, values)| (name.as_str(), values.len() as u64)),
+        limit,
+    );
+    let bytes = |values: &HashMap<String, u64>| {
+        values
+            .iter()
+            .map(|(value, count)| value.len() as u64 * count)
+            .sum()
+    };
+    let by_bytes = top(
+        values
+            .iter()
+            .map(|(name, values)| (name.as_str(), bytes(values))),
+        limit,
+    );
+    let pairs = values.iter().flat_map(|(name, values)| {
+        values
+            .iter()
+            .map(move |(value, count)| ((name, value), *count))
+    });
+    let by_pair = top(pairs, limit)
+        .into_iter()
+        .map(|((name, value), count)| (format!("{name}={value}"), count));
+    let by_pair: Vec<Value> = by_pair
+        .map(|(name, value)| json!({ "name": name, "value": value }))
+        .collect();
     json!({
         "headStats": {
             "numSeries": series,

@@ -1,7 +1,7 @@
 //! `/federate`: the latest sample of each selected series, as text that Prometheus scrapes.
 //!
-//! Names are escaped with underscores unless the scraper accepts UTF-8, because version 0.0.4 of the text format allows
-//! no other names.
+//! Names are escaped with underscores unless the scraper accepts UTF-8, because version 0.0.4 of
+//! the text format allows no other names.
 
 use std::fmt::Write;
 
@@ -19,7 +19,8 @@ use crate::{Querier, request};
 
 /// The maximum age of a sample. It equals Prometheus' lookback.
 const LOOKBACK_MS: i64 = 300_000;
-/// A scraping Prometheus adds its own `instance` label to series without one. Sending an empty value prevents that.
+/// A scraping Prometheus adds its own `instance` label to series without one. Sending an empty
+/// value prevents that.
 const INSTANCE: &str = "instance";
 
 /// A series, and its latest sample.
@@ -39,43 +40,93 @@ enum Names {
 }
 
 /// Returns the latest samples, by metric.
-pub(crate) async fn federate(State(querier): State<Querier>, request: Request<Body>) -> Result<Response, ApiError> {
+pub(crate) async fn federate(
+    State(querier): State<Querier>,
+    request: Request<Body>,
+) -> Result<Response, ApiError> {
     let params = Params::read(request).await?;
     let tenants = request::tenants(&params.headers)?;
     let matchers = params.matchers()?;
     if matchers.is_empty() {
-        return Err(invalid("match[]", "no match[] parameter provided: name the series to federate".to_owned()));
+        return Err(invalid(
+            "match[]",
+            "no match[] parameter provided: name the series to federate".to_owned(),
+        ));
     }
-    let accept = params.headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    let names = if accept.contains("escaping=allow-utf-8") { Names::Quoted } else { Names::Underscored };
+    let accept = params
+        .headers
+        .get(header::ACCEPT)
+        .and_then(|value| value.to_str().ok())
+        .unwrap_or_default();
+    let names = if accept.contains("escaping=allow-utf-8") {
+        Names::Quoted
+    } else {
+        Names::Underscored
+    };
     let end = now();
-    let query = SeriesQuery { matchers, range: (end - LOOKBACK_MS + 1, end) };
+    let query = SeriesQuery {
+        matchers,
+        range: (end - LOOKBACK_MS + 1, end),
+    };
     let stale = querier.stale();
-    let found = querier.engine.samples(&tenants, vec![query]).await.map_err(ApiError::prometheus)?;
-    let partial = Partial { missing: found.missing, stale: stale.max(querier.stale()) };
-    let mut latest: Vec<Latest> = found.answer.into_iter().flatten().filter_map(latest).collect();
-    latest.sort_by(|a, b| (a.labels.metric_name(), &a.labels).cmp(&(b.labels.metric_name(), &b.labels)));
+    let found = querier
+        .engine
+        .samples(&tenants, vec![query])
+        .await
+        .map_err(ApiError::prometheus)?;
+    let partial = Partial {
+        missing: found.missing,
+        stale: stale.max(querier.stale()),
+    };
+    let mut latest: Vec<Latest> = found
+        .answer
+        .into_iter()
+        .flatten()
+        .filter_map(latest)
+        .collect();
+    latest.sort_by(|a, b| {
+        (a.labels.metric_name(), &a.labels).cmp(&(b.labels.metric_name(), &b.labels))
+    });
     let content_type = match names {
         Names::Quoted => "text/plain; version=1.0.0; charset=utf-8; escaping=allow-utf-8",
         Names::Underscored => "text/plain; version=0.0.4; charset=utf-8; escaping=underscores",
     };
-    Ok((partial.header(), [(header::CONTENT_TYPE, content_type)], text(&latest, names)).into_response())
+    Ok((
+        partial.header(),
+        [(header::CONTENT_TYPE, content_type)],
+        text(&latest, names),
+    )
+        .into_response())
 }
 
-/// Returns the latest sample. Returns `None` if the series is stale or has no name. Also returns `None` for a native
-/// histogram, which the text format cannot express.
+/// Returns the latest sample. Returns `None` if the series is stale or has no name. Also returns
+/// `None` for a native histogram, which the text format cannot express.
 fn latest(series: SeriesSamples) -> Option<Latest> {
-    let SeriesSamples { labels, times, values, histograms } = series;
+    let SeriesSamples {
+        labels,
+        times,
+        values,
+        histograms,
+    } = series;
     let (time, value) = (*times.last()?, *values.last()?);
     let is_float = histograms.last().is_none_or(|(other, _)| *other <= time);
     let shown = is_float && value.to_bits() != STALE_BITS && !labels.metric_name().is_empty();
-    shown.then_some(Latest { labels, time, value })
+    shown.then_some(Latest {
+        labels,
+        time,
+        value,
+    })
 }
 
 fn text(latest: &[Latest], names: Names) -> String {
     let mut out = String::new();
     let mut metric: Option<&str> = None;
-    for Latest { labels, time, value } in latest {
+    for Latest {
+        labels,
+        time,
+        value,
+    } in latest
+    {
         let name = labels.metric_name();
         if metric != Some(name) {
             metric = Some(name);
@@ -91,7 +142,11 @@ fn text(latest: &[Latest], names: Names) -> String {
             pairs.push(shown(name, names, true));
         }
         let others = labels.iter().filter(|(label, _)| *label != METRIC_NAME);
-        pairs.extend(others.map(|(label, value)| format!("{}=\"{}\"", shown(label, names, false), escape(value))));
+        pairs.extend(
+            others.map(|(label, value)| {
+                format!("{}=\"{}\"", shown(label, names, false), escape(value))
+            }),
+        );
         if labels.get(INSTANCE).is_empty() {
             pairs.push(format!("{INSTANCE}=\"\""));
         }
@@ -107,13 +162,18 @@ fn shown(name: &str, names: Names, metric: bool) -> String {
         Names::Quoted => format!("\"{}\"", escape(name)),
         Names::Underscored => {
             let fits = |(at, c): (usize, char)| is_plain_char(at, c, metric);
-            name.chars().enumerate().map(|(at, c)| if fits((at, c)) { c } else { '_' }).collect()
+            name.chars()
+                .enumerate()
+                .map(|(at, c)| if fits((at, c)) { c } else { '_' })
+                .collect()
         }
     }
 }
 
 fn is_plain(name: &str, metric: bool) -> bool {
-    name.chars().enumerate().all(|(at, c)| is_plain_char(at, c, metric))
+    name.chars()
+        .enumerate()
+        .all(|(at, c)| is_plain_char(at, c, metric))
 }
 
 fn is_plain_char(at: usize, c: char, metric: bool) -> bool {
@@ -121,7 +181,9 @@ fn is_plain_char(at: usize, c: char, metric: bool) -> bool {
 }
 
 fn escape(text: &str) -> String {
-    text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
+    text.replace('\\', "\\\\")
+        .replace('"', "\\\"")
+        .replace('\n', "\\n")
 }
 
 /// Formats a value. Very large and very small values get an exponent.
@@ -138,13 +200,24 @@ mod tests {
     use super::*;
 
     fn latest(pairs: &[(&str, &str)], value: f64) -> Latest {
-        Latest { labels: Labels::new(pairs.iter().copied()), time: 1_500, value }
+        Latest {
+            labels: Labels::new(pairs.iter().copied()),
+            time: 1_500,
+            value,
+        }
     }
 
     #[test]
     fn metrics_are_written_as_text() {
         let series = [
-            latest(&[("__name__", "a:b"), ("instance", "x"), ("q", "say \"\\\"\n")], 1.5),
+            latest(
+                &[
+                    ("__name__", "a:b"),
+                    ("instance", "x"),
+                    ("q", "say \"\\\"\n"),
+                ],
+                1.5,
+            ),
             latest(&[("__name__", "a:b"), ("instance", "y")], f64::INFINITY),
             latest(&[("__name__", "http.requests"), ("k8s.pod", "p")], 1e300),
             latest(&[("__name__", "up")], f64::NAN),

@@ -15,12 +15,22 @@ use crate::partial::Partial;
 use crate::{Querier, request};
 
 /// Returns the label names of the selected series.
-pub(crate) async fn names(State(querier): State<Querier>, request: Request<Body>) -> Result<Response, ApiError> {
+pub(crate) async fn names(
+    State(querier): State<Querier>,
+    request: Request<Body>,
+) -> Result<Response, ApiError> {
     let params = Params::read(request).await?;
     let (tenants, limit) = (request::tenants(&params.headers)?, params.limit()?);
     let (query, stale) = (query(&params, false)?, querier.stale());
-    let found = querier.engine.label_names(&tenants, query, most(limit)).await.map_err(ApiError::prometheus)?;
-    let partial = Partial { missing: found.missing, stale: stale.max(querier.stale()) };
+    let found = querier
+        .engine
+        .label_names(&tenants, query, most(limit))
+        .await
+        .map_err(ApiError::prometheus)?;
+    let partial = Partial {
+        missing: found.missing,
+        stale: stale.max(querier.stale()),
+    };
     answers::listed(found.answer.into_iter().collect(), limit, text, &partial).await
 }
 
@@ -37,19 +47,42 @@ pub(crate) async fn values(
     }
     let (tenants, limit) = (request::tenants(&params.headers)?, params.limit()?);
     let (query, stale) = (query(&params, false)?, querier.stale());
-    let found = querier.engine.label_values(&tenants, query, name, most(limit)).await.map_err(ApiError::prometheus)?;
-    let partial = Partial { missing: found.missing, stale: stale.max(querier.stale()) };
+    let found = querier
+        .engine
+        .label_values(&tenants, query, name, most(limit))
+        .await
+        .map_err(ApiError::prometheus)?;
+    let partial = Partial {
+        missing: found.missing,
+        stale: stale.max(querier.stale()),
+    };
     answers::listed(found.answer.into_iter().collect(), limit, text, &partial).await
 }
 
 /// Returns the labels of series.
-pub(crate) async fn series(State(querier): State<Querier>, request: Request<Body>) -> Result<Response, ApiError> {
+pub(crate) async fn series(
+    State(querier): State<Querier>,
+    request: Request<Body>,
+) -> Result<Response, ApiError> {
     let params = Params::read(request).await?;
     let (tenants, limit) = (request::tenants(&params.headers)?, params.limit()?);
     let (query, stale) = (query(&params, true)?, querier.stale());
-    let found = querier.engine.series(&tenants, query).await.map_err(ApiError::prometheus)?;
-    let partial = Partial { missing: found.missing, stale: stale.max(querier.stale()) };
-    answers::listed(found.answer, limit, |out, labels: &Labels| labels.push_json(out), &partial).await
+    let found = querier
+        .engine
+        .series(&tenants, query)
+        .await
+        .map_err(ApiError::prometheus)?;
+    let partial = Partial {
+        missing: found.missing,
+        stale: stale.max(querier.stale()),
+    };
+    answers::listed(
+        found.answer,
+        limit,
+        |out, labels: &Labels| labels.push_json(out),
+        &partial,
+    )
+    .await
 }
 
 /// Builds the series query from the request parameters.
@@ -57,16 +90,26 @@ fn query(params: &Params, selected: bool) -> Result<SeriesQuery, ApiError> {
     let mut matchers = params.matchers()?;
     if matchers.is_empty() {
         if selected {
-            return Err(invalid("match[]", "no match[] parameter provided".to_owned()));
+            return Err(invalid(
+                "match[]",
+                "no match[] parameter provided".to_owned(),
+            ));
         }
         matchers.push(Vec::new());
     }
-    Ok(SeriesQuery { matchers, range: params.range()? })
+    Ok(SeriesQuery {
+        matchers,
+        range: params.range()?,
+    })
 }
 
 /// Returns how many results to fetch. One more than the limit reveals truncation.
 fn most(limit: usize) -> usize {
-    if limit == 0 { usize::MAX } else { limit.saturating_add(1) }
+    if limit == 0 {
+        usize::MAX
+    } else {
+        limit.saturating_add(1)
+    }
 }
 
 fn text(out: &mut String, text: &String) {

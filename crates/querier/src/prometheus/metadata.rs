@@ -15,12 +15,23 @@ use crate::partial::Partial;
 use crate::{Querier, request};
 
 /// Returns the metadata of metrics.
-pub(crate) async fn metadata(State(querier): State<Querier>, request: Request<Body>) -> Result<Response, ApiError> {
+pub(crate) async fn metadata(
+    State(querier): State<Querier>,
+    request: Request<Body>,
+) -> Result<Response, ApiError> {
     let params = Params::read(request).await?;
     let tenants = request::tenants(&params.headers)?;
     let number = |name: &str| -> Result<usize, ApiError> {
-        let read = |text: &str| text.parse().map_err(|_| invalid(name, format!("{text:?} is no number")));
-        Ok(params.get(name).map(read).transpose()?.filter(|n| *n > 0).unwrap_or(usize::MAX))
+        let read = |text: &str| {
+            text.parse()
+                .map_err(|_| invalid(name, format!("{text:?} is no number")))
+        };
+        Ok(params
+            .get(name)
+            .map(read)
+            .transpose()?
+            .filter(|n| *n > 0)
+            .unwrap_or(usize::MAX))
     };
     let (limit, per_metric) = (number("limit")?, number("limit_per_metric")?);
     let stale = querier.stale();
@@ -29,7 +40,10 @@ pub(crate) async fn metadata(State(querier): State<Querier>, request: Request<Bo
         .metadata(&tenants, params.get("metric").map(str::to_owned))
         .await
         .map_err(ApiError::prometheus)?;
-    let partial = Partial { missing: found.missing, stale: stale.max(querier.stale()) };
+    let partial = Partial {
+        missing: found.missing,
+        stale: stale.max(querier.stale()),
+    };
     let shown: BTreeMap<&String, Vec<Value>> = found
         .answer
         .iter()

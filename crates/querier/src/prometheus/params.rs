@@ -28,23 +28,42 @@ impl Params {
     pub(crate) async fn read(request: Request<Body>) -> Result<Self, ApiError> {
         let (parts, body) = request.into_parts();
         let mut pairs = Vec::new();
-        let content_type = parts.headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
-        let is_form = |media: &str| media.get(..FORM.len()).is_some_and(|start| start.eq_ignore_ascii_case(FORM));
+        let content_type = parts
+            .headers
+            .get(header::CONTENT_TYPE)
+            .and_then(|value| value.to_str().ok());
+        let is_form = |media: &str| {
+            media
+                .get(..FORM.len())
+                .is_some_and(|start| start.eq_ignore_ascii_case(FORM))
+        };
         if content_type.is_some_and(is_form) {
             let body = to_bytes(body, MOST_BYTES).await.map_err(|error| {
-                let message = format!("the form cannot be read, or has more than {} MiB: {error}", MOST_BYTES >> 20);
+                let message = format!(
+                    "the form cannot be read, or has more than {} MiB: {error}",
+                    MOST_BYTES >> 20
+                );
                 ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, "bad_data", message)
             })?;
             pairs = self::pairs(&body, "the form")?;
         }
         // As in Prometheus, a form parameter overrides a URL parameter.
-        pairs.extend(self::pairs(parts.uri.query().unwrap_or_default().as_bytes(), "the URL")?);
-        Ok(Params { pairs, headers: parts.headers })
+        pairs.extend(self::pairs(
+            parts.uri.query().unwrap_or_default().as_bytes(),
+            "the URL",
+        )?);
+        Ok(Params {
+            pairs,
+            headers: parts.headers,
+        })
     }
 
     /// Returns all values of a parameter.
     pub(crate) fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
-        self.pairs.iter().filter(move |(key, _)| key == name).map(|(_, value)| value.as_str())
+        self.pairs
+            .iter()
+            .filter(move |(key, _)| key == name)
+            .map(|(_, value)| value.as_str())
     }
 
     /// Returns the first value of a parameter, unless it is empty.
@@ -54,52 +73,77 @@ impl Params {
 
     /// Parses a time parameter into Unix milliseconds.
     pub(crate) fn time(&self, name: &str) -> Result<Option<i64>, ApiError> {
-        let time =
-            |text: &str| time(text).ok_or_else(|| invalid(name, format!("cannot parse {text:?} to a valid timestamp")));
+        let time = |text: &str| {
+            time(text)
+                .ok_or_else(|| invalid(name, format!("cannot parse {text:?} to a valid timestamp")))
+        };
         self.get(name).map(time).transpose()
     }
 
     /// Parses a time parameter, and fails if it is missing.
     pub(crate) fn required_time(&self, name: &str) -> Result<i64, ApiError> {
-        let missing = || invalid(name, "it is missing: send Unix seconds or RFC 3339".to_owned());
+        let missing = || {
+            invalid(
+                name,
+                "it is missing: send Unix seconds or RFC 3339".to_owned(),
+            )
+        };
         self.time(name)?.ok_or_else(missing)
     }
 
     /// Parses a duration parameter into milliseconds.
     pub(crate) fn duration(&self, name: &str) -> Result<Option<i64>, ApiError> {
         let read = |text: &str| {
-            let seconds = text.parse::<f64>().ok().filter(|s| s.is_finite() && s.abs() < WIDEST as f64 / 1e3);
-            let millis = seconds.map(|s| (s * 1e3).round() as i64).or_else(|| parse_duration(text).ok());
-            millis.ok_or_else(|| invalid(name, format!("cannot parse {text:?} to a valid duration")))
+            let seconds = text
+                .parse::<f64>()
+                .ok()
+                .filter(|s| s.is_finite() && s.abs() < WIDEST as f64 / 1e3);
+            let millis = seconds
+                .map(|s| (s * 1e3).round() as i64)
+                .or_else(|| parse_duration(text).ok());
+            millis
+                .ok_or_else(|| invalid(name, format!("cannot parse {text:?} to a valid duration")))
         };
         self.get(name).map(read).transpose()
     }
 
     /// Returns the query's time limit, from the `timeout` parameter.
     pub(crate) fn timeout(&self) -> Result<Duration, ApiError> {
-        let timeout = self.duration("timeout")?.map(|millis| Duration::from_millis(millis.max(0) as u64));
+        let timeout = self
+            .duration("timeout")?
+            .map(|millis| Duration::from_millis(millis.max(0) as u64));
         Ok(timeout.unwrap_or(Duration::MAX))
     }
 
     /// Returns the maximum number of results. 0 means no limit.
     pub(crate) fn limit(&self) -> Result<usize, ApiError> {
         let read = |text: &str| {
-            text.parse()
-                .map_err(|_| invalid("limit", format!("cannot parse {text:?} to a number that is not negative")))
+            text.parse().map_err(|_| {
+                invalid(
+                    "limit",
+                    format!("cannot parse {text:?} to a number that is not negative"),
+                )
+            })
         };
         Ok(self.get("limit").map(read).transpose()?.unwrap_or(0))
     }
 
     pub(crate) fn query(&self) -> Result<&str, ApiError> {
-        self.all("query").next().ok_or_else(|| invalid("query", "it is missing".to_owned()))
+        self.all("query")
+            .next()
+            .ok_or_else(|| invalid("query", "it is missing".to_owned()))
     }
 
     /// Returns the selectors of `match[]`.
     pub(crate) fn matchers(&self) -> Result<Vec<Vec<Matcher>>, ApiError> {
         let read = |text: &str| {
-            let matchers = parse_matchers(text).map_err(|error| invalid("match[]", error.to_string()))?;
+            let matchers =
+                parse_matchers(text).map_err(|error| invalid("match[]", error.to_string()))?;
             if matchers.iter().all(|matcher| matcher.matches("")) {
-                return Err(invalid("match[]", "match[] must contain at least one non-empty matcher".to_owned()));
+                return Err(invalid(
+                    "match[]",
+                    "match[] must contain at least one non-empty matcher".to_owned(),
+                ));
             }
             Ok(matchers)
         };
@@ -108,9 +152,15 @@ impl Params {
 
     /// Parses `start` and `end` into Unix milliseconds. A missing bound is unlimited.
     pub(crate) fn range(&self) -> Result<(i64, i64), ApiError> {
-        let (start, end) = (self.time("start")?.unwrap_or(-WIDEST), self.time("end")?.unwrap_or(WIDEST));
+        let (start, end) = (
+            self.time("start")?.unwrap_or(-WIDEST),
+            self.time("end")?.unwrap_or(WIDEST),
+        );
         if end < start {
-            return Err(invalid("end", "end timestamp must not be before start time".to_owned()));
+            return Err(invalid(
+                "end",
+                "end timestamp must not be before start time".to_owned(),
+            ));
         }
         Ok((start, end))
     }
@@ -126,9 +176,12 @@ pub(crate) fn now() -> i64 {
     seam::unix_nanos() / 1_000_000
 }
 
-/// Decodes a label name from a URL path. After the prefix `U__`, `_2e_` stands for the character with that hex code.
+/// Decodes a label name from a URL path. After the prefix `U__`, `_2e_` stands for the character
+/// with that hex code.
 pub(crate) fn unescape(name: &str) -> String {
-    let Some(escaped) = name.strip_prefix("U__") else { return name.to_owned() };
+    let Some(escaped) = name.strip_prefix("U__") else {
+        return name.to_owned();
+    };
     let mut out = String::new();
     let mut rest = escaped;
     while let Some((before, after)) = rest.split_once('_') {
@@ -143,7 +196,9 @@ pub(crate) fn unescape(name: &str) -> String {
             Some((character, rest))
         });
         // A name with an invalid escape is taken literally.
-        let Some((character, after)) = decoded else { return name.to_owned() };
+        let Some((character, after)) = decoded else {
+            return name.to_owned();
+        };
         out.push(character);
         rest = after;
     }
@@ -151,7 +206,8 @@ pub(crate) fn unescape(name: &str) -> String {
 }
 
 fn pairs(text: &[u8], place: &str) -> Result<Vec<(String, String)>, ApiError> {
-    serde_urlencoded::from_bytes(text).map_err(|error| ApiError::bad(format!("{place} is not url-encoded: {error}")))
+    serde_urlencoded::from_bytes(text)
+        .map_err(|error| ApiError::bad(format!("{place} is not url-encoded: {error}")))
 }
 
 /// Parses fractional Unix seconds or an RFC 3339 time into Unix milliseconds.
@@ -172,9 +228,14 @@ fn time(text: &str) -> Option<i64> {
 /// Parses a time such as `2006-01-02T15:04:05.999Z`. A UTC offset may replace the `Z`.
 fn rfc3339(text: &str) -> Option<i64> {
     let nanos = arrow::compute::kernels::cast_utils::string_to_timestamp_nanos(text).ok()?;
-    let has_zone = text.ends_with(['Z', 'z']) || text.get(19..).is_some_and(|rest| rest.contains(['+', '-']));
-    (has_zone && text.as_bytes().get(10).is_some_and(|t| matches!(t, b'T' | b't')))
-        .then_some(nanos.div_euclid(1_000_000))
+    let has_zone =
+        text.ends_with(['Z', 'z']) || text.get(19..).is_some_and(|rest| rest.contains(['+', '-']));
+    (has_zone
+        && text
+            .as_bytes()
+            .get(10)
+            .is_some_and(|t| matches!(t, b'T' | b't')))
+    .then_some(nanos.div_euclid(1_000_000))
 }
 
 #[cfg(test)]

@@ -21,8 +21,16 @@ pub(crate) async fn parse(request: Request<Body>) -> Result<Response, ApiError> 
     tell(request, Query::to_json).await
 }
 
-async fn tell(request: Request<Body>, tell: impl Fn(&Query) -> Value) -> Result<Response, ApiError> {
+async fn tell(
+    request: Request<Body>,
+    tell: impl Fn(&Query) -> Value,
+) -> Result<Response, ApiError> {
     let params = Params::read(request).await?;
-    let query = Query::parse(params.query()?).map_err(|error| invalid("query", error.to_string()))?;
-    Ok(answers::success(tell(&query), Vec::new(), &Partial::default()))
+    let query =
+        Query::parse(params.query()?).map_err(|error| invalid("query", error.to_string()))?;
+    Ok(answers::success(
+        tell(&query),
+        Vec::new(),
+        &Partial::default(),
+    ))
 }

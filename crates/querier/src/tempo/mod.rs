@@ -1,5 +1,6 @@
-//! Tempo's search, tags and metrics, at the root and under `/tempo`. Grafana reads the answers as the JSON of protobuf
-//! messages: it rejects unknown fields, and expects 64-bit integers as strings.
+//! Tempo's search, tags and metrics, at the root and under `/tempo`. Grafana reads the answers as
+//! the JSON of protobuf messages: it rejects unknown fields, and expects 64-bit integers as
+//! strings.
 
 mod metrics;
 mod search;
@@ -40,7 +41,9 @@ fn key_value(key: &str, value: &Value<'_>) -> Json {
             Value::Bool(value) => json!({ "boolValue": value }),
             Value::Int(value) => json!({ "intValue": value.to_string() }),
             Value::Float(value) => json!({ "doubleValue": crate::otlp_json::double(*value) }),
-            Value::Array(items) => json!({ "arrayValue": { "values": Json::from_iter(items.iter().map(any)) } }),
+            Value::Array(items) => {
+                json!({ "arrayValue": { "values": Json::from_iter(items.iter().map(any)) } })
+            }
             other => json!({ "stringValue": other.to_string() }),
         }
     }

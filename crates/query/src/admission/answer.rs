@@ -13,8 +13,8 @@ use super::permits::Permit;
 use crate::engine::Missing;
 use crate::{Engine, QueryError};
 
-/// The result of a metrics query. It holds the query's permit until it is dropped, because processing a large result is
-/// work too.
+/// The result of a metrics query. It holds the query's permit until it is dropped, because
+/// processing a large result is work too.
 #[derive(Debug)]
 pub struct MetricsAnswer<T> {
     /// The result of the query.
@@ -38,7 +38,12 @@ impl Engine {
         self: &Arc<Self>,
         tenants: TenantSet,
         timeout: Duration,
-        ask: impl Fn(Arc<Engine>, TenantSet, Missing, Arc<Lifetime>) -> BoxFuture<'static, Result<T, QueryError>>
+        ask: impl Fn(
+            Arc<Engine>,
+            TenantSet,
+            Missing,
+            Arc<Lifetime>,
+        ) -> BoxFuture<'static, Result<T, QueryError>>
         + Send
         + Sync
         + 'static,
@@ -57,13 +62,22 @@ impl Engine {
             let (answer, _permit) = engine.limits.answer(tenants.first(), timeout, ask).await?;
             let begun = begun.get().copied().unwrap_or(asked);
             let took = (begun - asked, seam::now() - begun);
-            Ok(MetricsAnswer { answer, missing: missing.take(), took, _permit })
+            Ok(MetricsAnswer {
+                answer,
+                missing: missing.take(),
+                took,
+                _permit,
+            })
         })
     }
 
     /// Returns the limits of a series query.
     pub(crate) fn bounds(&self) -> Bounds {
-        Bounds { memory_bytes: self.limits.memory_bytes, limits: self.series_limits, tasks: self.tasks() }
+        Bounds {
+            memory_bytes: self.limits.memory_bytes,
+            limits: self.series_limits,
+            tasks: self.tasks(),
+        }
     }
 
     pub(crate) fn tasks(&self) -> usize {

@@ -19,7 +19,11 @@ pub(crate) struct Charge {
 
 impl Charge {
     pub fn new(lifetime: &Lifetime, bounds: Bounds) -> Self {
-        Charge { memory: lifetime.memory.clone(), bytes: 0, limit: bounds.memory_bytes as u64 }
+        Charge {
+            memory: lifetime.memory.clone(),
+            bytes: 0,
+            limit: bounds.memory_bytes as u64,
+        }
     }
 
     pub fn add(&mut self, bytes: usize) -> Result<(), QueryError> {
@@ -27,7 +31,12 @@ impl Charge {
         self.memory.hold(bytes as u64)?;
         let (what, key) = ("bytes of records and labels", "query.memory_bytes");
         if self.bytes > self.limit {
-            Err(QueryError::Limit { what, reached: self.bytes, limit: self.limit, key })
+            Err(QueryError::Limit {
+                what,
+                reached: self.bytes,
+                limit: self.limit,
+                key,
+            })
         } else {
             Ok(())
         }
@@ -47,6 +56,8 @@ impl Drop for Charge {
 
 /// Returns the approximate size of a column's values.
 pub(crate) fn bytes_of(array: &ArrayRef) -> usize {
-    let texts = array.as_string_opt::<i32>().map_or(0, |texts| texts.value_data().len());
+    let texts = array
+        .as_string_opt::<i32>()
+        .map_or(0, |texts| texts.value_data().len());
     texts + array.len() * array.data_type().primitive_width().unwrap_or(4)
 }

@@ -33,37 +33,73 @@ pub(crate) struct Held {
 impl Held {
     pub(crate) fn new(lifetime: &Lifetime) -> Arc<Self> {
         let [series, samples, bytes] = [(); 3].map(|()| AtomicU64::new(0));
-        Arc::new(Held { series, samples, bytes, memory: lifetime.memory.clone() })
+        Arc::new(Held {
+            series,
+            samples,
+            bytes,
+            memory: lifetime.memory.clone(),
+        })
     }
 
     /// Adds series and samples, and returns the new totals.
     pub(crate) fn add(&self, (series, samples): (u64, u64)) -> (u64, u64) {
-        let add = |counter: &AtomicU64, more: u64| counter.fetch_add(more, Relaxed).saturating_add(more);
+        let add =
+            |counter: &AtomicU64, more: u64| counter.fetch_add(more, Relaxed).saturating_add(more);
         (add(&self.series, series), add(&self.samples, samples))
     }
 
     /// Subtracts series and samples that were dropped or converted.
     pub(crate) fn let_go(&self, (series, samples): (u64, u64)) {
         let bytes = samples * SAMPLE_BYTES + series * SERIES_BYTES;
-        for (counter, fewer) in [(&self.series, series), (&self.samples, samples), (&self.bytes, bytes)] {
-            let _always = counter.fetch_update(Relaxed, Relaxed, |held| Some(held.saturating_sub(fewer)));
+        for (counter, fewer) in [
+            (&self.series, series),
+            (&self.samples, samples),
+            (&self.bytes, bytes),
+        ] {
+            let _always =
+                counter.fetch_update(Relaxed, Relaxed, |held| Some(held.saturating_sub(fewer)));
         }
         self.memory.let_go(bytes);
     }
 
-    /// Checks the totals that [`Held::add`] returned, with `texts` more bytes, and reserves their memory.
-    pub(crate) fn check(&self, (series, samples): (u64, u64), texts: u64, bounds: Bounds) -> Result<(), QueryError> {
+    /// Checks the totals that [`Held::add`] returned, with `texts` more bytes, and reserves their
+    /// memory.
+    pub(crate) fn check(
+        &self,
+        (series, samples): (u64, u64),
+        texts: u64,
+        bounds: Bounds,
+    ) -> Result<(), QueryError> {
         let most_samples = bounds.limits.samples;
-        let limit = |what, reached, limit, key| Err(QueryError::Limit { what, reached, limit, key });
+        let limit = |what, reached, limit, key| {
+            Err(QueryError::Limit {
+                what,
+                reached,
+                limit,
+                key,
+            })
+        };
         if samples > most_samples {
             return limit("samples", samples, most_samples, "query.max_samples");
         }
-        let (bytes, memory) = (samples * SAMPLE_BYTES + series * SERIES_BYTES + texts, bounds.memory_bytes as u64);
+        let (bytes, memory) = (
+            samples * SAMPLE_BYTES + series * SERIES_BYTES + texts,
+            bounds.memory_bytes as u64,
+        );
         if bytes > memory {
-            return limit("bytes of series and samples", bytes, memory, "query.memory_bytes");
+            return limit(
+                "bytes of series and samples",
+                bytes,
+                memory,
+                "query.memory_bytes",
+            );
         }
         let before = self.bytes.fetch_max(bytes, Relaxed);
-        if bytes > before { self.memory.hold(bytes - before) } else { Ok(()) }
+        if bytes > before {
+            self.memory.hold(bytes - before)
+        } else {
+            Ok(())
+        }
     }
 }
 

@@ -1,8 +1,9 @@
 //! Stops a plan when its query is canceled or times out.
 //!
-//! A task can only be stopped when it yields. DataFusion's joins may run for hours without yielding, for example a
-//! nested loop that finds no match, or a cross product under an aggregation. So we make joins yield between batches,
-//! and make their filters fail after the deadline.
+//! A task can only be stopped when it yields. DataFusion's joins may run for hours without
+//! yielding, for example a nested loop that finds no match, or a cross product under an
+//! aggregation. So we make joins yield between batches, and make their filters fail after the
+//! deadline.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -20,7 +21,9 @@ use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::coop::CooperativeExec;
 use datafusion::physical_plan::joins::utils::JoinFilter;
-use datafusion::physical_plan::joins::{CrossJoinExec, HashJoinExec, NestedLoopJoinExec, NestedLoopJoinExecBuilder};
+use datafusion::physical_plan::joins::{
+    CrossJoinExec, HashJoinExec, NestedLoopJoinExec, NestedLoopJoinExecBuilder,
+};
 use datafusion::physical_plan::replace_children_if_necessary;
 use datafusion::physical_plan::unnest::UnnestExec;
 use datafusion_distributed::NetworkBoundaryExt;
@@ -47,7 +50,14 @@ impl Lifetime {
     pub(crate) fn new(timeout: Duration, pool: &Arc<Pool>) -> Arc<Self> {
         let [abandoned, shared, stays] = [(); 3].map(|()| AtomicBool::new(false));
         let (deadline, memory) = (seam::now() + timeout, Lease::new(pool));
-        Arc::new(Lifetime { deadline, timeout, abandoned, shared, stays, memory })
+        Arc::new(Lifetime {
+            deadline,
+            timeout,
+            abandoned,
+            shared,
+            stays,
+            memory,
+        })
     }
 
     /// Returns the time until the query's deadline.
@@ -75,13 +85,16 @@ impl Lifetime {
         self.stays.load(Ordering::Relaxed)
     }
 
-    /// Returns whether to retry a query that failed with this error before its first row. That helps if a leader or
-    /// another querier went away, or a querier could not decode its task. The retry runs on this node only.
+    /// Returns whether to retry a query that failed with this error before its first row. That
+    /// helps if a leader or another querier went away, or a querier could not decode its task. The
+    /// retry runs on this node only.
     pub(crate) fn may_stay(&self, error: &QueryError) -> bool {
         let worth = match error {
             // Close to the deadline, a retry would only hide the cause behind a timeout.
             QueryError::Unavailable(_) => self.left() > self.timeout / 3,
-            QueryError::Internal(_) | QueryError::Invalid(_) | QueryError::NoColumn { .. } => self.shared(),
+            QueryError::Internal(_) | QueryError::Invalid(_) | QueryError::NoColumn { .. } => {
+                self.shared()
+            }
             _ => false,
         };
         worth && !self.stays.swap(true, Ordering::Relaxed)
@@ -106,7 +119,10 @@ impl Drop for Waiting {
 }
 
 /// Makes a plan cancelable. Other queriers guard the parts that they run.
-pub(crate) fn guard(plan: Arc<dyn ExecutionPlan>, lifetime: &Arc<Lifetime>) -> Result<Arc<dyn ExecutionPlan>> {
+pub(crate) fn guard(
+    plan: Arc<dyn ExecutionPlan>,
+    lifetime: &Arc<Lifetime>,
+) -> Result<Arc<dyn ExecutionPlan>> {
     if !distributed::is_distributed(&plan) {
         return guard_task(plan, lifetime, false);
     }
@@ -116,23 +132,36 @@ pub(crate) fn guard(plan: Arc<dyn ExecutionPlan>, lifetime: &Arc<Lifetime>) -> R
 }
 
 /// Guards the plan nodes above the remote stages. They are few, so recursion is safe.
-fn guard_head(plan: Arc<dyn ExecutionPlan>, lifetime: &Arc<Lifetime>) -> Result<Arc<dyn ExecutionPlan>> {
+fn guard_head(
+    plan: Arc<dyn ExecutionPlan>,
+    lifetime: &Arc<Lifetime>,
+) -> Result<Arc<dyn ExecutionPlan>> {
     if plan.is_network_boundary() {
         return Ok(plan);
     }
-    let children = plan.children().into_iter().cloned().map(|child| guard_head(child, lifetime));
+    let children = plan
+        .children()
+        .into_iter()
+        .cloned()
+        .map(|child| guard_head(child, lifetime));
     let children = children.collect::<Result<Vec<_>>>()?;
-    guard_node(replace_children_if_necessary(plan, children)?, lifetime, false).map(|node| node.data)
+    guard_node(
+        replace_children_if_necessary(plan, children)?,
+        lifetime,
+        false,
+    )
+    .map(|node| node.data)
 }
 
-/// Makes a fully local plan cancelable. With `in_place`, no node is added. Joins then do not yield, and stop only when
-/// they next call their filters or scans.
+/// Makes a fully local plan cancelable. With `in_place`, no node is added. Joins then do not yield,
+/// and stop only when they next call their filters or scans.
 pub(crate) fn guard_task(
     plan: Arc<dyn ExecutionPlan>,
     lifetime: &Arc<Lifetime>,
     in_place: bool,
 ) -> Result<Arc<dyn ExecutionPlan>> {
-    plan.transform_up(|node| guard_node(node, lifetime, in_place)).map(|transformed| transformed.data)
+    plan.transform_up(|node| guard_node(node, lifetime, in_place))
+        .map(|transformed| transformed.data)
 }
 
 fn guard_node(
@@ -140,29 +169,50 @@ fn guard_node(
     lifetime: &Arc<Lifetime>,
     in_place: bool,
 ) -> Result<Transformed<Arc<dyn ExecutionPlan>>> {
-    let node = match (node.downcast_ref::<NestedLoopJoinExec>(), node.downcast_ref::<HashJoinExec>()) {
+    let node = match (
+        node.downcast_ref::<NestedLoopJoinExec>(),
+        node.downcast_ref::<HashJoinExec>(),
+    ) {
         (Some(join), _) => match join.filter() {
             Some(filter) => {
                 let (left, right) = (join.left().clone(), join.right().clone());
                 let builder = NestedLoopJoinExecBuilder::new(left, right, *join.join_type());
                 let builder = builder.with_filter(Some(guarded_filter(filter, lifetime)));
-                Arc::new(builder.with_projection_ref(join.projection().clone()).build()?)
+                Arc::new(
+                    builder
+                        .with_projection_ref(join.projection().clone())
+                        .build()?,
+                )
             }
             None => node,
         },
         (_, Some(join)) => match join.filter() {
-            Some(filter) => join.builder().with_filter(Some(guarded_filter(filter, lifetime))).build_exec()?,
+            Some(filter) => join
+                .builder()
+                .with_filter(Some(guarded_filter(filter, lifetime)))
+                .build_exec()?,
             None => node,
         },
         _ if node.is::<CrossJoinExec>() || node.is::<UnnestExec>() => node,
         _ => return Ok(Transformed::no(node)),
     };
-    Ok(Transformed::yes(if in_place { node } else { Arc::new(CooperativeExec::new(node)) }))
+    Ok(Transformed::yes(if in_place {
+        node
+    } else {
+        Arc::new(CooperativeExec::new(node))
+    }))
 }
 
 fn guarded_filter(filter: &JoinFilter, lifetime: &Arc<Lifetime>) -> JoinFilter {
-    let expression = WhileAlive { inner: filter.expression().clone(), lifetime: lifetime.clone() };
-    JoinFilter::new(Arc::new(expression), filter.column_indices().to_vec(), filter.schema().clone())
+    let expression = WhileAlive {
+        inner: filter.expression().clone(),
+        lifetime: lifetime.clone(),
+    };
+    JoinFilter::new(
+        Arc::new(expression),
+        filter.column_indices().to_vec(),
+        filter.schema().clone(),
+    )
 }
 
 /// An expression that fails once the query's lifetime has ended.
@@ -214,9 +264,15 @@ impl PhysicalExpr for WhileAlive {
         vec![&self.inner]
     }
 
-    fn with_new_children(self: Arc<Self>, mut children: Vec<Arc<dyn PhysicalExpr>>) -> Result<Arc<dyn PhysicalExpr>> {
+    fn with_new_children(
+        self: Arc<Self>,
+        mut children: Vec<Arc<dyn PhysicalExpr>>,
+    ) -> Result<Arc<dyn PhysicalExpr>> {
         let inner = children.pop().unwrap_or_else(|| self.inner.clone());
-        Ok(Arc::new(WhileAlive { inner, lifetime: self.lifetime.clone() }))
+        Ok(Arc::new(WhileAlive {
+            inner,
+            lifetime: self.lifetime.clone(),
+        }))
     }
 
     fn fmt_sql(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

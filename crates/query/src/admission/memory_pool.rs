@@ -1,15 +1,17 @@
-//! The memory pool that all queries of a node share. Each query has its own limit, but together they could exceed the
-//! node's memory. When the pool runs out, the largest query is rejected.
+//! The memory pool that all queries of a node share. Each query has its own limit, but together
+//! they could exceed the node's memory. When the pool runs out, the largest query is rejected.
 //!
-//! Each query is charged for its peak usage, so small queries need no exact accounting. The memory of a rejected query
-//! counts as free shortly before the query releases it.
+//! Each query is charged for its peak usage, so small queries need no exact accounting. The memory
+//! of a rejected query counts as free shortly before the query releases it.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, LazyLock, Weak};
 
 use bonghwa_timeseries::Memory;
 use datafusion::common::Result;
-use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryLimit, MemoryPool, MemoryReservation};
+use datafusion::execution::memory_pool::{
+    GreedyMemoryPool, MemoryLimit, MemoryPool, MemoryReservation,
+};
 use parking_lot::Mutex;
 use prometheus::{IntGauge, opts};
 use tokio::sync::watch;
@@ -21,8 +23,10 @@ use crate::range::evaluate::POINT_BYTES;
 const PIECE: u64 = 1 << 20;
 
 static HELD: LazyLock<IntGauge> = LazyLock::new(|| {
-    let opts =
-        opts!("bonghwa_queries_memory_bytes", "Memory that running queries have taken, each with the most it held");
+    let opts = opts!(
+        "bonghwa_queries_memory_bytes",
+        "Memory that running queries have taken, each with the most it held"
+    );
     match IntGauge::with_opts(opts) {
         Ok(gauge) => {
             // Registration fails only for a duplicate name, and only this file uses these names.
@@ -45,7 +49,11 @@ pub(crate) struct Pool {
 impl Pool {
     /// Creates a pool of `limit` bytes.
     pub(crate) fn new(limit: usize) -> Arc<Self> {
-        Arc::new(Pool { limit: limit as u64, taken: AtomicU64::new(0), leases: Mutex::default() })
+        Arc::new(Pool {
+            limit: limit as u64,
+            taken: AtomicU64::new(0),
+            leases: Mutex::default(),
+        })
     }
 
     /// Grows a query's reservation to `wanted` bytes. Returns whether that succeeded.
@@ -57,8 +65,13 @@ impl Pool {
             return false;
         }
         if self.taken.load(Relaxed).saturating_add(more) > self.limit {
-            let largest = leases.iter().filter_map(Weak::upgrade).max_by_key(|lease| lease.taken.load(Relaxed));
-            let Some(largest) = largest.filter(|lease| lease.taken.load(Relaxed) > wanted) else { return false };
+            let largest = leases
+                .iter()
+                .filter_map(Weak::upgrade)
+                .max_by_key(|lease| lease.taken.load(Relaxed));
+            let Some(largest) = largest.filter(|lease| lease.taken.load(Relaxed) > wanted) else {
+                return false;
+            };
             // The displaced query ends within moments, so its memory counts as free.
             largest.displaced.send_replace(true);
             largest.give_back();
@@ -91,16 +104,31 @@ impl Lease {
     pub(crate) fn new(pool: &Arc<Pool>) -> Arc<Self> {
         let [held, taken] = [(); 2].map(|()| AtomicU64::new(0));
         let (refused, displaced) = Default::default();
-        Arc::new_cyclic(|own| Lease { pool: pool.clone(), held, taken, refused, displaced, own: own.clone() })
+        Arc::new_cyclic(|own| Lease {
+            pool: pool.clone(),
+            held,
+            taken,
+            refused,
+            displaced,
+            own: own.clone(),
+        })
     }
 
     /// Fails if the pool has canceled this query to make room for smaller ones.
     pub(crate) fn check(&self) -> Result<(), QueryError> {
-        if *self.displaced.borrow() { Err(QueryError::Crowded(self.pool.limit)) } else { Ok(()) }
+        if *self.displaced.borrow() {
+            Err(QueryError::Crowded(self.pool.limit))
+        } else {
+            Ok(())
+        }
     }
 
-    /// Runs the query's work until it is done, or until the pool cancels it to make room for smaller queries.
-    pub(crate) async fn unless_displaced<T>(&self, work: impl Future<Output = T>) -> Result<T, QueryError> {
+    /// Runs the query's work until it is done, or until the pool cancels it to make room for
+    /// smaller queries.
+    pub(crate) async fn unless_displaced<T>(
+        &self,
+        work: impl Future<Output = T>,
+    ) -> Result<T, QueryError> {
         let mut displaced = self.displaced.subscribe();
         tokio::select! {
             biased;
@@ -115,16 +143,19 @@ impl Lease {
         HELD.sub(taken as i64);
     }
 
-    /// Corrects an operator's out-of-memory error if the shared pool was the cause. The operator cannot know which
-    /// limit it hit.
+    /// Corrects an operator's out-of-memory error if the shared pool was the cause. The operator
+    /// cannot know which limit it hit.
     pub(crate) fn explain(&self, error: QueryError) -> QueryError {
         match error {
-            QueryError::Memory { .. } if self.refused.load(Relaxed) => QueryError::Crowded(self.pool.limit),
+            QueryError::Memory { .. } if self.refused.load(Relaxed) => {
+                QueryError::Crowded(self.pool.limit)
+            }
             error => error,
         }
     }
 
-    /// Adds `bytes` to the query's usage. They count until they are released, even if this call fails.
+    /// Adds `bytes` to the query's usage. They count until they are released, even if this call
+    /// fails.
     pub(crate) fn hold(&self, bytes: u64) -> Result<(), QueryError> {
         let held = self.held.fetch_add(bytes, Relaxed).saturating_add(bytes);
         if held <= self.taken.load(Relaxed) || self.pool.take(self, held.next_multiple_of(PIECE)) {
@@ -159,7 +190,8 @@ impl Memory for Lease {
     }
 }
 
-/// The memory pool for one query's operators. It enforces both the per-query limit and the shared limit.
+/// The memory pool for one query's operators. It enforces both the per-query limit and the shared
+/// limit.
 #[derive(Debug)]
 pub(crate) struct OfQuery {
     own: GreedyMemoryPool,
@@ -168,7 +200,10 @@ pub(crate) struct OfQuery {
 
 impl OfQuery {
     pub(crate) fn new(limit: usize, lease: &Arc<Lease>) -> Self {
-        OfQuery { own: GreedyMemoryPool::new(limit), lease: lease.clone() }
+        OfQuery {
+            own: GreedyMemoryPool::new(limit),
+            lease: lease.clone(),
+        }
     }
 }
 

@@ -1,5 +1,6 @@
-//! Decides when a query runs, and when it must end. [`run`] takes one of the [`permits`] and gives the query a
-//! [`lifetime`]. All queries share one [`memory_pool`]. [`held`] counts the series and samples that a query has read.
+//! Decides when a query runs, and when it must end. [`run`] takes one of the [`permits`] and gives
+//! the query a [`lifetime`]. All queries share one [`memory_pool`]. [`held`] counts the series and
+//! samples that a query has read.
 
 pub(crate) mod answer;
 pub(crate) mod charge;

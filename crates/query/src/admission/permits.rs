@@ -1,8 +1,10 @@
-//! Permits limit how many queries run at once. They are shared fairly, so that no tenant can starve another.
+//! Permits limit how many queries run at once. They are shared fairly, so that no tenant can starve
+//! another.
 //!
-//! A released permit goes to the tenant with the fewest running queries. On a tie, the least recently served tenant
-//! wins. So no tenant gets more than its share while others wait. Running queries are never preempted, and may all
-//! belong to one tenant. A few extra permits are therefore reserved for tenants with no running query.
+//! A released permit goes to the tenant with the fewest running queries. On a tie, the least
+//! recently served tenant wins. So no tenant gets more than its share while others wait. Running
+//! queries are never preempted, and may all belong to one tenant. A few extra permits are therefore
+//! reserved for tenants with no running query.
 //!
 //! The spare permits come on top of `query.concurrent`.
 
@@ -23,7 +25,10 @@ const MOST_WAITING: usize = 800;
 const KEPT_OF: usize = 4;
 
 static WAITING: LazyLock<IntGaugeVec> = LazyLock::new(|| {
-    let opts = opts!("bonghwa_queries_waiting", "Queries that wait for a turn, by tenant");
+    let opts = opts!(
+        "bonghwa_queries_waiting",
+        "Queries that wait for a turn, by tenant"
+    );
     match IntGaugeVec::new(opts, &["tenant"]) {
         Ok(metric) => {
             // Registration fails only for a duplicate name, and only this file uses these names.
@@ -34,14 +39,15 @@ static WAITING: LazyLock<IntGaugeVec> = LazyLock::new(|| {
     }
 });
 
-static RUNNING: LazyLock<IntGauge> =
-    LazyLock::new(|| match IntGauge::with_opts(opts!("bonghwa_queries_running", "Queries that run now")) {
+static RUNNING: LazyLock<IntGauge> = LazyLock::new(|| {
+    match IntGauge::with_opts(opts!("bonghwa_queries_running", "Queries that run now")) {
         Ok(gauge) => {
             let _ = prometheus::register(Box::new(gauge.clone()));
             gauge
         }
         Err(error) => unreachable!("metric names are constants of this file: {error}"),
-    });
+    }
+});
 
 /// The permits of one engine.
 pub(crate) struct Permits {
@@ -82,7 +88,9 @@ pub(crate) struct Permit {
 
 impl fmt::Debug for Permit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Permit").field("tenant", &self.tenant).finish_non_exhaustive()
+        f.debug_struct("Permit")
+            .field("tenant", &self.tenant)
+            .finish_non_exhaustive()
     }
 }
 
@@ -110,22 +118,38 @@ impl Permits {
     pub(crate) async fn take(self: &Arc<Self>, tenant: &TenantId) -> Result<Permit, QueryError> {
         let (sender, permit) = oneshot::channel();
         let number = self.line_up(tenant, sender)?;
-        let _place = Place { permits: self, tenant, number };
+        let _place = Place {
+            permits: self,
+            tenant,
+            number,
+        };
         // The sender stays in the queue until it is used.
-        permit.await.map_err(|_| QueryError::Internal("a query lost its place in the line".into()))
+        permit
+            .await
+            .map_err(|_| QueryError::Internal("a query lost its place in the line".into()))
     }
 
-    fn line_up(self: &Arc<Self>, tenant: &TenantId, permit: oneshot::Sender<Permit>) -> Result<u64, QueryError> {
+    fn line_up(
+        self: &Arc<Self>,
+        tenant: &TenantId,
+        permit: oneshot::Sender<Permit>,
+    ) -> Result<u64, QueryError> {
         let mut line = self.line.lock();
         line.count += 1;
         let number = line.count;
-        let of_tenant = line.tenants.entry(tenant.clone()).or_insert_with(|| Tenant {
-            running: 0,
-            last: number,
-            waiting: VecDeque::new(),
-        });
+        let of_tenant = line
+            .tenants
+            .entry(tenant.clone())
+            .or_insert_with(|| Tenant {
+                running: 0,
+                last: number,
+                waiting: VecDeque::new(),
+            });
         if of_tenant.waiting.len() >= MOST_WAITING {
-            return Err(QueryError::Queue { tenant: tenant.to_string(), waiting: MOST_WAITING });
+            return Err(QueryError::Queue {
+                tenant: tenant.to_string(),
+                waiting: MOST_WAITING,
+            });
         }
         of_tenant.waiting.push_back(Waiter { number, permit });
         self.count_waiting(tenant, 1);
@@ -139,30 +163,52 @@ impl Permits {
     fn give(self: &Arc<Self>, line: &mut Line) -> Vec<Given> {
         let mut given = Vec::new();
         loop {
-            let waiting = line.tenants.iter_mut().filter(|(_, tenant)| !tenant.waiting.is_empty());
-            let Some((id, tenant)) = waiting.min_by_key(|(_, tenant)| (tenant.running, tenant.last)) else { break };
-            let most = if tenant.running == 0 { self.most + self.kept } else { self.most };
+            let waiting = line
+                .tenants
+                .iter_mut()
+                .filter(|(_, tenant)| !tenant.waiting.is_empty());
+            let Some((id, tenant)) =
+                waiting.min_by_key(|(_, tenant)| (tenant.running, tenant.last))
+            else {
+                break;
+            };
+            let most = if tenant.running == 0 {
+                self.most + self.kept
+            } else {
+                self.most
+            };
             if line.running >= most {
                 break;
             }
-            let Some(waiter) = tenant.waiting.pop_front() else { break };
+            let Some(waiter) = tenant.waiting.pop_front() else {
+                break;
+            };
             line.running += 1;
             line.count += 1;
             tenant.running += 1;
             tenant.last = line.count;
             self.count_waiting(id, -1);
             RUNNING.inc();
-            given.push((waiter.permit, Permit { permits: self.clone(), tenant: id.clone() }));
+            given.push((
+                waiter.permit,
+                Permit {
+                    permits: self.clone(),
+                    tenant: id.clone(),
+                },
+            ));
         }
         given
     }
 
     fn count_waiting(&self, tenant: &TenantId, by: i64) {
-        WAITING.with_label_values(&[&self.labels.of(tenant)]).add(by);
+        WAITING
+            .with_label_values(&[&self.labels.of(tenant)])
+            .add(by);
     }
 }
 
-/// Must be called without the lock: a permit whose receiver is gone is released, and that takes the lock.
+/// Must be called without the lock: a permit whose receiver is gone is released, and that takes the
+/// lock.
 fn send(given: Vec<Given>) {
     for (sender, permit) in given {
         let _ = sender.send(permit);
@@ -171,7 +217,11 @@ fn send(given: Vec<Given>) {
 
 impl Line {
     fn forget_if_idle(&mut self, id: &TenantId) {
-        if self.tenants.get(id).is_some_and(|tenant| tenant.running == 0 && tenant.waiting.is_empty()) {
+        if self
+            .tenants
+            .get(id)
+            .is_some_and(|tenant| tenant.running == 0 && tenant.waiting.is_empty())
+        {
             self.tenants.remove(id);
         }
     }
@@ -202,9 +252,16 @@ struct Place<'a> {
 impl Drop for Place<'_> {
     fn drop(&mut self) {
         let mut line = self.permits.line.lock();
-        let Some(tenant) = line.tenants.get_mut(self.tenant) else { return };
+        let Some(tenant) = line.tenants.get_mut(self.tenant) else {
+            return;
+        };
         // The queue is sorted by number.
-        let Ok(at) = tenant.waiting.binary_search_by_key(&self.number, |waiter| waiter.number) else { return };
+        let Ok(at) = tenant
+            .waiting
+            .binary_search_by_key(&self.number, |waiter| waiter.number)
+        else {
+            return;
+        };
         tenant.waiting.remove(at);
         self.permits.count_waiting(self.tenant, -1);
         line.forget_if_idle(self.tenant);
@@ -275,8 +332,15 @@ mod tests {
         assert_eq!(running.len(), 8);
         let mut others = line_up(&permits, "bbcd");
         let (names, kept) = begun(&mut others);
-        assert_eq!(names, "bc", "a query of each, as far as the two that are kept go");
-        assert_eq!(begun(&mut others).0, "", "a second of b is for a turn that all may have");
+        assert_eq!(
+            names, "bc",
+            "a query of each, as far as the two that are kept go"
+        );
+        assert_eq!(
+            begun(&mut others).0,
+            "",
+            "a second of b is for a turn that all may have"
+        );
         drop(kept);
         assert_eq!(begun(&mut others).0, "bd", "none of them ran any more");
         drop(running);
@@ -300,7 +364,10 @@ mod tests {
             order.push_str(&names);
             running.extend(begun);
         }
-        assert_eq!(order, "bcabcabca", "a waits until others have as few, then they go round");
+        assert_eq!(
+            order, "bcabcabca",
+            "a waits until others have as few, then they go round"
+        );
     }
 
     #[tokio::test]
@@ -314,7 +381,10 @@ mod tests {
         drop(waits.remove(0));
         drop((running, kept));
         assert_eq!(begun(&mut waits).0, "a");
-        assert!(waits.is_empty() && permits.line.lock().tenants.is_empty(), "nothing is left behind");
+        assert!(
+            waits.is_empty() && permits.line.lock().tenants.is_empty(),
+            "nothing is left behind"
+        );
         assert_eq!(permits.line.lock().running, 0);
     }
 
@@ -324,14 +394,32 @@ mod tests {
         let mut waits = line_up(&permits, "a");
         let _running = begun(&mut waits);
         let waits = line_up(&permits, &"a".repeat(MOST_WAITING));
-        let refused = permits.take(&tenant("a")).now_or_never().unwrap().err().unwrap();
-        assert_eq!(refused, QueryError::Queue { tenant: "a".into(), waiting: MOST_WAITING });
-        assert!(permits.take(&tenant("b")).now_or_never().is_some(), "another tenant's line is its own");
+        let refused = permits
+            .take(&tenant("a"))
+            .now_or_never()
+            .unwrap()
+            .err()
+            .unwrap();
+        assert_eq!(
+            refused,
+            QueryError::Queue {
+                tenant: "a".into(),
+                waiting: MOST_WAITING
+            }
+        );
+        assert!(
+            permits.take(&tenant("b")).now_or_never().is_some(),
+            "another tenant's line is its own"
+        );
         drop(waits);
-        assert!(permits.take(&tenant("a")).now_or_never().is_none(), "there is room to wait again");
+        assert!(
+            permits.take(&tenant("a")).now_or_never().is_none(),
+            "there is room to wait again"
+        );
     }
 
-    /// Two tenants send many queries that take ten seconds each. A third tenant sends one every few seconds.
+    /// Two tenants send many queries that take ten seconds each. A third tenant sends one every few
+    /// seconds.
     #[tokio::test(start_paused = true)]
     async fn floods_keep_nobody_waiting_for_long() {
         let permits = Permits::new(8);
@@ -346,19 +434,28 @@ mod tests {
                 waited
             })
         };
-        let flood: Vec<_> = (0..400).flat_map(|_| [query("a", 10), query("c", 10)]).collect();
+        let flood: Vec<_> = (0..400)
+            .flat_map(|_| [query("a", 10), query("c", 10)])
+            .collect();
         let mut longest = Duration::ZERO;
         for _ in 0..60 {
             seam::sleep(Duration::from_secs(3)).await;
             longest = longest.max(query("b", 1).join().await.unwrap());
         }
-        assert_eq!(longest, Duration::ZERO, "a tenant that asks one thing at a time never waits for the others");
+        assert_eq!(
+            longest,
+            Duration::ZERO,
+            "a tenant that asks one thing at a time never waits for the others"
+        );
 
         let mut waited = [Duration::ZERO; 2];
         for (at, task) in flood.into_iter().enumerate() {
             waited[at % 2] += task.join().await.unwrap();
         }
         let share = waited[0].as_secs_f64() / waited[1].as_secs_f64();
-        assert!((0.95..1.05).contains(&share), "the two that flood wait alike: {waited:?}");
+        assert!(
+            (0.95..1.05).contains(&share),
+            "the two that flood wait alike: {waited:?}"
+        );
     }
 }

@@ -38,15 +38,29 @@ pub(crate) struct Limits {
 type Rows = Result<RecordBatch, QueryError>;
 
 /// Plans and starts a query. A retry calls it again.
-pub(crate) type Plan =
-    Box<dyn Fn(Arc<Lifetime>) -> BoxFuture<'static, Result<SendableRecordBatchStream, QueryError>> + Send + Sync>;
+pub(crate) type Plan = Box<
+    dyn Fn(Arc<Lifetime>) -> BoxFuture<'static, Result<SendableRecordBatchStream, QueryError>>
+        + Send
+        + Sync,
+>;
 
 impl Limits {
     pub(crate) fn new(options: &EngineOptions) -> Self {
-        let EngineOptions { timeout, memory_bytes, total_memory_bytes, concurrent, .. } = *options;
+        let EngineOptions {
+            timeout,
+            memory_bytes,
+            total_memory_bytes,
+            concurrent,
+            ..
+        } = *options;
         // The per-query limit cannot exceed the total limit.
         let memory_bytes = memory_bytes.min(total_memory_bytes);
-        Limits { timeout, memory_bytes, pool: Pool::new(total_memory_bytes), permits: Permits::new(concurrent) }
+        Limits {
+            timeout,
+            memory_bytes,
+            pool: Pool::new(total_memory_bytes),
+            permits: Permits::new(concurrent),
+        }
     }
 
     /// Returns the maximum number of concurrent queries, across all tenants.
@@ -54,8 +68,8 @@ impl Limits {
         self.permits.most()
     }
 
-    /// Plans and runs a tenant's query in its own task. Returns the stream once the first rows are ready. The task ends
-    /// with the stream.
+    /// Plans and runs a tenant's query in its own task. Returns the stream once the first rows are
+    /// ready. The task ends with the stream.
     pub(crate) async fn run(
         self: Arc<Self>,
         tenant: &TenantId,
@@ -70,12 +84,22 @@ impl Limits {
         let limits = self.clone();
         let task = seam::spawn(async move {
             let _permit = permit;
-            let delivering = lifetime.memory.unless_displaced(limits.deliver(plan, &lifetime, planned, &rows));
-            seam::timeout(lifetime.left(), delivering).await.map_err(|_| QueryError::Timeout(limits.timeout))?
+            let delivering = lifetime
+                .memory
+                .unless_displaced(limits.deliver(plan, &lifetime, planned, &rows));
+            seam::timeout(lifetime.left(), delivering)
+                .await
+                .map_err(|_| QueryError::Timeout(limits.timeout))?
         });
         let schema = match seam::timeout(waiting.0.left() + GRACE, schema).await {
             Ok(Ok(schema)) => schema?,
-            Ok(Err(_)) => return Err(task.join().await.and_then(Result::err).unwrap_or_else(stopped)),
+            Ok(Err(_)) => {
+                return Err(task
+                    .join()
+                    .await
+                    .and_then(Result::err)
+                    .unwrap_or_else(stopped));
+            }
             Err(_) => return Err(QueryError::Timeout(self.timeout)),
         };
         let timeout = self.timeout;
@@ -93,11 +117,15 @@ impl Limits {
             }
         });
         let batches = batches.map(|batch| batch.map_err(DataFusionError::from));
-        Ok(Box::pin(RecordBatchStreamAdapter::new(schema, batches.boxed())))
+        Ok(Box::pin(RecordBatchStreamAdapter::new(
+            schema,
+            batches.boxed(),
+        )))
     }
 
-    /// Runs a query that has a single result, and returns the result with the permit. The permit counts against the
-    /// given tenant. Dropping the future cancels the query. Retries work as in [`Limits::run`].
+    /// Runs a query that has a single result, and returns the result with the permit. The permit
+    /// counts against the given tenant. Dropping the future cancels the query. Retries work as in
+    /// [`Limits::run`].
     pub(crate) async fn answer<T>(
         &self,
         tenant: &TenantId,
@@ -112,14 +140,22 @@ impl Limits {
         let asking = async {
             let mut attempt = 1;
             loop {
-                match lifetime.memory.unless_displaced(ask(lifetime.clone())).await? {
+                match lifetime
+                    .memory
+                    .unless_displaced(ask(lifetime.clone()))
+                    .await?
+                {
                     Err(QueryError::Moved(_)) if attempt < ATTEMPTS => attempt += 1,
-                    Err(error) if lifetime.may_stay(&error) => tracing::debug!(%error, "a query is begun again"),
+                    Err(error) if lifetime.may_stay(&error) => {
+                        tracing::debug!(%error, "a query is begun again")
+                    }
                     answer => return answer,
                 }
             }
         };
-        let answer = seam::timeout(lifetime.left(), asking).await.unwrap_or(Err(QueryError::Timeout(timeout)))?;
+        let answer = seam::timeout(lifetime.left(), asking)
+            .await
+            .unwrap_or(Err(QueryError::Timeout(timeout)))?;
         Ok((answer, permit))
     }
 
@@ -147,8 +183,8 @@ impl Limits {
         }
     }
 
-    /// Starts a query, and returns its stream and first batch. Until the first batch, the query can be retried
-    /// transparently: with a newer catalog, or once after a node went away.
+    /// Starts a query, and returns its stream and first batch. Until the first batch, the query can
+    /// be retried transparently: with a newer catalog, or once after a node went away.
     async fn begin(
         &self,
         plan: Plan,
@@ -159,16 +195,26 @@ impl Limits {
             let mut stream = plan(lifetime.clone()).await?;
             match self.next(&mut stream, lifetime).await {
                 Some(Err(QueryError::Moved(_))) if attempt < ATTEMPTS => attempt += 1,
-                Some(Err(error)) if lifetime.may_stay(&error) => tracing::debug!(%error, "a query is begun again"),
+                Some(Err(error)) if lifetime.may_stay(&error) => {
+                    tracing::debug!(%error, "a query is begun again")
+                }
                 Some(Err(error)) => return Err(error),
                 first => return Ok((stream, first)),
             }
         }
     }
 
-    async fn next(&self, stream: &mut SendableRecordBatchStream, lifetime: &Lifetime) -> Option<Rows> {
+    async fn next(
+        &self,
+        stream: &mut SendableRecordBatchStream,
+        lifetime: &Lifetime,
+    ) -> Option<Rows> {
         let batch = stream.next().await?;
-        Some(batch.map_err(|error| lifetime.memory.explain(QueryError::execution(&error, self.memory_bytes))))
+        Some(batch.map_err(|error| {
+            lifetime
+                .memory
+                .explain(QueryError::execution(&error, self.memory_bytes))
+        }))
     }
 }
 

@@ -36,7 +36,10 @@ pub(crate) struct Channels {
 
 impl Channels {
     pub(crate) fn new(remote: RemoteOptions) -> Self {
-        Channels { remote, known: Arc::default() }
+        Channels {
+            remote,
+            known: Arc::default(),
+        }
     }
 
     /// Returns the connection to HOST:PORT.
@@ -58,7 +61,10 @@ impl Channels {
 #[async_trait]
 impl ChannelResolver for Channels {
     async fn get_worker_client_for_url(&self, url: &Url) -> Result<Box<dyn WorkerChannel>> {
-        let (host, port) = (url.host_str().unwrap_or_default(), url.port_or_known_default().unwrap_or_default());
+        let (host, port) = (
+            url.host_str().unwrap_or_default(),
+            url.port_or_known_default().unwrap_or_default(),
+        );
         let channel = self.channel(&format!("{host}:{port}")).map_err(WireError)?;
         Ok(create_worker_client(BoxCloneSyncChannel::new(channel)))
     }

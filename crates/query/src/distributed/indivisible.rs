@@ -1,4 +1,5 @@
-//! Remembers queries whose steps could not be evaluated separately, to avoid splitting them by time again.
+//! Remembers queries whose steps could not be evaluated separately, to avoid splitting them by time
+//! again.
 
 use std::collections::VecDeque;
 

@@ -7,7 +7,10 @@ use prometheus::{IntCounter, IntCounterVec, opts};
 
 /// Queries that other queriers were asked to take part in.
 pub(crate) static SHARED: LazyLock<IntCounter> = LazyLock::new(|| {
-    counter("bonghwa_queries_shared_total", "Queries asked here that other queriers were asked to take part in")
+    counter(
+        "bonghwa_queries_shared_total",
+        "Queries asked here that other queriers were asked to take part in",
+    )
 });
 
 /// Shared queries that were retried without other queriers.
@@ -20,7 +23,10 @@ pub(crate) static FAILED: LazyLock<IntCounter> = LazyLock::new(|| {
 
 /// Tasks received from other queriers.
 pub(crate) static TASKS: LazyLock<IntCounter> = LazyLock::new(|| {
-    counter("bonghwa_query_tasks_total", "Parts of queries asked at other queriers that were begun here")
+    counter(
+        "bonghwa_query_tasks_total",
+        "Parts of queries asked at other queriers that were begun here",
+    )
 });
 
 /// Tasks from other queriers that this node refused.
@@ -31,7 +37,8 @@ pub(crate) static REFUSED: LazyLock<IntCounter> = LazyLock::new(|| {
     )
 });
 
-/// The outcomes of time series shares sent to other queriers. Failed and slow shares are evaluated locally instead.
+/// The outcomes of time series shares sent to other queriers. Failed and slow shares are evaluated
+/// locally instead.
 const OUTCOMES: [&str; 3] = ["answered", "failed", "slow"];
 
 static SHARES: LazyLock<IntCounterVec> = LazyLock::new(|| {

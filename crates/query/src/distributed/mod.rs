@@ -3,8 +3,9 @@
 //! its share of the blocks and tails, the [`codec`] carries that share to the worker, and
 //! the [`worker`] reads it from its own object store, caches and clients of leaders.
 //!
-//! A query's limits also apply on workers. All its tasks on one node share a [`visit`], which holds its tenants, memory
-//! and deadline. If a worker fails before the first row, the query is retried without workers.
+//! A query's limits also apply on workers. All its tasks on one node share a [`visit`], which holds
+//! its tenants, memory and deadline. If a worker fails before the first row, the query is retried
+//! without workers.
 //!
 //! Queries of time series are shared by time or by series: see [`crate::range::sharing`].
 
@@ -51,8 +52,8 @@ pub use worker::WorkerDoor;
 /// How many unread bytes of a worker's response are buffered.
 const UNREAD_BYTES: usize = 8 * 1024 * 1024;
 
-/// How long queries run locally after another querier failed one. That querier may be overloaded, or gone but still
-/// listed.
+/// How long queries run locally after another querier failed one. That querier may be overloaded,
+/// or gone but still listed.
 const ALONE_FOR: Duration = Duration::from_secs(5);
 
 /// How a querier works with the others.
@@ -94,14 +95,26 @@ impl Distribution {
     ) -> Self {
         metrics::show();
         let channels = Channels::new(peers.remote.clone());
-        let codec = Arc::new(ScanCodec { store, footers, directory });
+        let codec = Arc::new(ScanCodec {
+            store,
+            footers,
+            directory,
+        });
         let visits = Visits::new(limits);
         let (alone_until, avoided, whole) = Default::default();
-        Distribution { peers, codec, channels, visits, alone_until, avoided, whole }
+        Distribution {
+            peers,
+            codec,
+            channels,
+            visits,
+            alone_until,
+            avoided,
+            whole,
+        }
     }
 
-    /// Returns a session that distributes its plans, if other queriers exist and none has failed this query or a recent
-    /// one. With `measured`, workers report operator metrics.
+    /// Returns a session that distributes its plans, if other queriers exist and none has failed
+    /// this query or a recent one. With `measured`, workers report operator metrics.
     pub(crate) fn session(
         &self,
         builder: SessionStateBuilder,
@@ -119,7 +132,11 @@ impl Distribution {
             return Ok(builder);
         }
         let visit = self.visits.begin(tenants, lifetime, runtime);
-        let local = self.peers.door.worker().to_local_worker_context(workers[0].clone());
+        let local = self
+            .peers
+            .door
+            .worker()
+            .to_local_worker_context(workers[0].clone());
         let mut builder = builder
             .with_distributed_passthrough_headers(visit.headers())?
             .with_distributed_worker_resolver(Workers(workers))
@@ -130,7 +147,10 @@ impl Distribution {
             .with_distributed_scale_up_leaf_node_handler(split::shares())
             .with_distributed_metrics_collection(measured)?
             .with_distributed_worker_connection_buffer_budget_bytes(UNREAD_BYTES)?;
-        builder.config().get_or_insert_default().set_extension(visit);
+        builder
+            .config()
+            .get_or_insert_default()
+            .set_extension(visit);
         Ok(planner::install(builder.with_distributed_planner()))
     }
 
@@ -164,21 +184,27 @@ impl Distribution {
         queriers.map(|node| node.address.as_str())
     }
 
-    /// Returns the queriers that may get a share of a time series query. `None` stands for this node. Empty if the
-    /// query must not be shared.
+    /// Returns the queriers that may get a share of a time series query. `None` stands for this
+    /// node. Empty if the query must not be shared.
     pub(crate) fn queriers(&self, catalog: &Catalog, lifetime: &Lifetime) -> Vec<Option<String>> {
         if !self.peers.share || self.alone(lifetime) {
             return Vec::new();
         }
         let mut avoided = self.avoided.lock();
         avoided.retain(|_, until| seam::now() < *until);
-        let others = self.others(catalog).filter(|address| !avoided.contains_key(*address));
-        std::iter::once(None).chain(others.map(|address| Some(address.to_owned()))).collect()
+        let others = self
+            .others(catalog)
+            .filter(|address| !avoided.contains_key(*address));
+        std::iter::once(None)
+            .chain(others.map(|address| Some(address.to_owned())))
+            .collect()
     }
 
     /// Stops sending work to this querier for a while.
     pub(crate) fn avoid(&self, address: &str) {
-        self.avoided.lock().insert(address.to_owned(), seam::now() + ALONE_FOR);
+        self.avoided
+            .lock()
+            .insert(address.to_owned(), seam::now() + ALONE_FOR);
     }
 }
 
@@ -190,6 +216,8 @@ pub(crate) fn count() {
 /// Returns a worker's URL. The scheme does not select TLS: the channels decide that.
 fn url(address: &str) -> Result<Url> {
     Url::parse(&format!("http://{address}")).map_err(|error| {
-        DataFusionError::Configuration(format!("advertise is {address:?}, which is not HOST:PORT: {error}"))
+        DataFusionError::Configuration(format!(
+            "advertise is {address:?}, which is not HOST:PORT: {error}"
+        ))
     })
 }

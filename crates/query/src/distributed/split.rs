@@ -5,8 +5,9 @@ use std::sync::Arc;
 use datafusion::common::Result;
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion_distributed::{
-    DesiredTaskCountEvent, DesiredTaskCountEventResponse, DesiredTaskCountHandler, DistributedLeafExec,
-    ScaleUpLeafNodeEvent, ScaleUpLeafNodeEventResponse, ScaleUpLeafNodeHandler,
+    DesiredTaskCountEvent, DesiredTaskCountEventResponse, DesiredTaskCountHandler,
+    DistributedLeafExec, ScaleUpLeafNodeEvent, ScaleUpLeafNodeEventResponse,
+    ScaleUpLeafNodeHandler,
 };
 
 use crate::storage::plan::{Unit, share_out};
@@ -17,13 +18,19 @@ pub(super) fn desired_tasks(bytes: usize) -> impl DesiredTaskCountHandler {
     move |event: DesiredTaskCountEvent<'_>| -> Option<Result<DesiredTaskCountEventResponse>> {
         let scan = event.plan.downcast_ref::<BlockScanExec>()?;
         let units = &scan.plan().units;
-        let read = units.iter().map(|unit| unit.bytes()).fold(0, u64::saturating_add);
+        let read = units
+            .iter()
+            .map(|unit| unit.bytes())
+            .fold(0, u64::saturating_add);
         let wanted = usize::try_from(read / (bytes as u64).max(1)).unwrap_or(usize::MAX);
-        Some(Ok(DesiredTaskCountEventResponse::desired(wanted.min(units.len()).max(1))))
+        Some(Ok(DesiredTaskCountEventResponse::desired(
+            wanted.min(units.len()).max(1),
+        )))
     }
 }
 
-/// Gives each task about the same number of rows. All tasks get as many partitions as the largest one needs.
+/// Gives each task about the same number of rows. All tasks get as many partitions as the largest
+/// one needs.
 pub(super) fn shares() -> impl ScaleUpLeafNodeHandler {
     move |event: ScaleUpLeafNodeEvent<'_>| -> Option<Result<ScaleUpLeafNodeEventResponse>> {
         let scan = event.plan.downcast_ref::<BlockScanExec>()?;
@@ -32,7 +39,11 @@ pub(super) fn shares() -> impl ScaleUpLeafNodeHandler {
         }
         let shares = share_out(&scan.plan().units, event.task_count);
         let greatest = shares.iter().map(Vec::len).max().unwrap_or(0);
-        let partitions = event.session_config.target_partitions().min(greatest).max(1);
+        let partitions = event
+            .session_config
+            .target_partitions()
+            .min(greatest)
+            .max(1);
         let shares = padded(shares, event.task_count);
         let variants = shares.into_iter().map(|units| {
             let units = padded(share_out(&units, partitions), partitions);

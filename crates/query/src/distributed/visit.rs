@@ -30,8 +30,8 @@ const TENANTS: HeaderName = HeaderName::from_static("x-bonghwa-tenants");
 /// The software version of the querier that sends the task.
 const RELEASE: HeaderName = HeaderName::from_static("x-bonghwa-release");
 
-/// Plans are sent in DataFusion's own format, which is not stable across releases. So only queriers of the same release
-/// work together.
+/// Plans are sent in DataFusion's own format, which is not stable across releases. So only queriers
+/// of the same release work together.
 fn release() -> String {
     format!("{}+{DATAFUSION_VERSION}", env!("CARGO_PKG_VERSION"))
 }
@@ -59,7 +59,11 @@ impl Visit {
         let mut headers = HeaderMap::new();
         headers.insert(LEFT, HeaderValue::from(left));
         // These values contain only characters that are valid in a header.
-        for (name, text) in [(QUERY, self.id.clone()), (TENANTS, self.tenants.to_string()), (RELEASE, release())] {
+        for (name, text) in [
+            (QUERY, self.id.clone()),
+            (TENANTS, self.tenants.to_string()),
+            (RELEASE, release()),
+        ] {
             headers.extend(HeaderValue::from_str(&text).ok().map(|value| (name, value)));
         }
         headers
@@ -77,14 +81,31 @@ pub(crate) struct Visits {
 }
 
 impl Visits {
-    /// Queries from other nodes get the same timeout, memory limit and concurrency limit as local ones.
+    /// Queries from other nodes get the same timeout, memory limit and concurrency limit as local
+    /// ones.
     pub(crate) fn new(limits: &Limits) -> Self {
-        let Limits { timeout, memory_bytes, ref pool, .. } = *limits;
-        Visits { timeout, memory_bytes, pool: pool.clone(), most: limits.concurrent(), known: Mutex::default() }
+        let Limits {
+            timeout,
+            memory_bytes,
+            ref pool,
+            ..
+        } = *limits;
+        Visits {
+            timeout,
+            memory_bytes,
+            pool: pool.clone(),
+            most: limits.concurrent(),
+            known: Mutex::default(),
+        }
     }
 
     /// Registers a query that a client sent to this node.
-    pub(crate) fn begin(&self, tenants: &TenantSet, lifetime: &Arc<Lifetime>, runtime: &Arc<RuntimeEnv>) -> Arc<Visit> {
+    pub(crate) fn begin(
+        &self,
+        tenants: &TenantSet,
+        lifetime: &Arc<Lifetime>,
+        runtime: &Arc<RuntimeEnv>,
+    ) -> Arc<Visit> {
         let visit = Arc::new(Visit {
             id: format!("{:016x}{:016x}", seam::random(), seam::random()),
             tenants: tenants.clone(),
@@ -98,8 +119,8 @@ impl Visits {
         visit
     }
 
-    /// Returns the visit that a call belongs to. It never waits for a permit, because two nodes could deadlock. A query
-    /// over the limit is refused, and the calling querier runs it alone.
+    /// Returns the visit that a call belongs to. It never waits for a permit, because two nodes
+    /// could deadlock. A query over the limit is refused, and the calling querier runs it alone.
     pub(crate) fn join(&self, headers: &HeaderMap) -> Result<Arc<Visit>> {
         Ok(self.enter(headers).map_err(WireError)?)
     }
@@ -114,29 +135,50 @@ impl Visits {
     }
 
     fn find(&self, headers: &HeaderMap) -> Result<Arc<Visit>, QueryError> {
-        let refused = |why: &str| QueryError::Unavailable(format!("a querier takes no part in the query: {why}"));
+        let refused = |why: &str| {
+            QueryError::Unavailable(format!("a querier takes no part in the query: {why}"))
+        };
         let text = |name: &HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
         if text(&RELEASE) != Some(&release()) {
-            return Err(refused(&format!("it runs {}, the asker another release", release())));
+            return Err(refused(&format!(
+                "it runs {}, the asker another release",
+                release()
+            )));
         }
         let tenants = text(&TENANTS).and_then(|tenants| TenantSet::parse(tenants).ok());
         let left = text(&LEFT).and_then(|left| left.parse().ok());
         let (Some(id), Some(left), Some(tenants)) = (text(&QUERY), left, tenants) else {
-            return Err(refused("the call does not say which query it is of, and whose"));
+            return Err(refused(
+                "the call does not say which query it is of, and whose",
+            ));
         };
         let mut known = self.known.lock();
         known.retain(|_, visit| visit.strong_count() > 0);
-        let others = || known.values().filter_map(Weak::upgrade).filter(|visit| visit.from_elsewhere).count();
+        let others = || {
+            known
+                .values()
+                .filter_map(Weak::upgrade)
+                .filter(|visit| visit.from_elsewhere)
+                .count()
+        };
         match known.get(id).and_then(Weak::upgrade) {
             Some(visit) if visit.tenants == tenants => return Ok(visit),
             Some(_) => return Err(refused("it knows the query as another tenant's")),
-            None if others() >= self.most => return Err(refused("it works for as many others as it may")),
+            None if others() >= self.most => {
+                return Err(refused("it works for as many others as it may"));
+            }
             None => {}
         }
         let lifetime = Lifetime::new(self.timeout.min(Duration::from_millis(left)), &self.pool);
         let runtime = session::runtime(self.memory_bytes, &lifetime.memory);
         let runtime = runtime.map_err(|error| QueryError::Internal(error.strip_backtrace()))?;
-        let visit = Arc::new(Visit { id: id.to_owned(), tenants, lifetime, runtime, from_elsewhere: true });
+        let visit = Arc::new(Visit {
+            id: id.to_owned(),
+            tenants,
+            lifetime,
+            runtime,
+            from_elsewhere: true,
+        });
         known.insert(id.to_owned(), Arc::downgrade(&visit));
         Ok(visit)
     }
@@ -157,7 +199,11 @@ mod tests {
     use crate::EngineOptions;
 
     fn visits() -> Visits {
-        let options = EngineOptions { memory_bytes: 1 << 20, concurrent: 2, ..Default::default() };
+        let options = EngineOptions {
+            memory_bytes: 1 << 20,
+            concurrent: 2,
+            ..Default::default()
+        };
         Visits::new(&Limits::new(&options))
     }
 
@@ -171,7 +217,10 @@ mod tests {
     fn tasks_of_a_query_share_what_it_has() {
         let (here, there) = (visits(), visits());
         let query = begin(&here, "a|b");
-        let (one, other) = (there.join(&query.headers()).unwrap(), there.join(&query.headers()).unwrap());
+        let (one, other) = (
+            there.join(&query.headers()).unwrap(),
+            there.join(&query.headers()).unwrap(),
+        );
         assert!(Arc::ptr_eq(&one, &other));
         assert_eq!(one.tenants, query.tenants);
         assert!(one.lifetime.left() <= Duration::from_secs(5));

@@ -1,5 +1,5 @@
-//! Errors that are sent between nodes. `datafusion-distributed` sends unknown errors as text, so we encode the error
-//! kind in that text.
+//! Errors that are sent between nodes. `datafusion-distributed` sends unknown errors as text, so we
+//! encode the error kind in that text.
 
 use std::fmt;
 use std::time::Duration;
@@ -19,7 +19,11 @@ impl fmt::Display for WireError {
             QueryError::Moved(what) => write!(f, "{MARK}moved{MARK}{what}"),
             QueryError::Unavailable(what) => write!(f, "{MARK}unavailable{MARK}{what}"),
             // The calling querier may still have free memory.
-            QueryError::Crowded(_) => write!(f, "{MARK}unavailable{MARK}a querier has no memory left: {}", self.0),
+            QueryError::Crowded(_) => write!(
+                f,
+                "{MARK}unavailable{MARK}a querier has no memory left: {}",
+                self.0
+            ),
             QueryError::Execution(what) => write!(f, "{MARK}execution{MARK}{what}"),
             QueryError::Timeout(after) => write!(f, "{MARK}timeout{MARK}{}", after.as_millis()),
             other => write!(f, "{MARK}internal{MARK}{other}"),

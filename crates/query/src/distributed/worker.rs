@@ -1,4 +1,5 @@
-//! Runs plans for other queriers, within the limits of their query. A plan stops when its caller disconnects.
+//! Runs plans for other queriers, within the limits of their query. A plan stops when its caller
+//! disconnects.
 
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock, Weak};
@@ -8,8 +9,8 @@ use bytes::Bytes;
 use datafusion::common::Result;
 use datafusion::execution::SessionState;
 use datafusion_distributed::{
-    DistributedConfig, DistributedExt, Worker, WorkerPlanRewriteEvent, WorkerPlanRewriteEventResponse,
-    WorkerQueryContext,
+    DistributedConfig, DistributedExt, Worker, WorkerPlanRewriteEvent,
+    WorkerPlanRewriteEventResponse, WorkerQueryContext,
 };
 use http::Request;
 use http_body::{Body as HttpBody, Frame, SizeHint};
@@ -43,7 +44,10 @@ impl WorkerDoor {
                 let door = door.clone();
                 async move { task_session(&door, context) }
             });
-            WorkerDoor { worker: worker.with_version(env!("CARGO_PKG_VERSION")), engine: OnceLock::new() }
+            WorkerDoor {
+                worker: worker.with_version(env!("CARGO_PKG_VERSION")),
+                engine: OnceLock::new(),
+            }
         })
     }
 
@@ -55,8 +59,13 @@ impl WorkerDoor {
 
     /// Adds the services to those that other nodes call.
     pub fn add_to(self: &Arc<Self>, routes: Routes) -> Routes {
-        let tasks = Attended { service: self.worker.clone().into_worker_server(), door: self.clone() };
-        routes.add_service(tasks).add_service(RangeWorker::service(self))
+        let tasks = Attended {
+            service: self.worker.clone().into_worker_server(),
+            door: self.clone(),
+        };
+        routes
+            .add_service(tasks)
+            .add_service(RangeWorker::service(self))
     }
 
     pub(super) fn worker(&self) -> &Worker {
@@ -78,23 +87,41 @@ impl WorkerDoor {
 
 /// Returns the session that a task runs in: our functions and settings, and its query's limits.
 fn task_session(door: &Weak<WorkerDoor>, mut context: WorkerQueryContext) -> Result<SessionState> {
-    let starting = || WireError(QueryError::Unavailable("a querier is starting or stopping: try again".into()));
-    let engine = door.upgrade().and_then(|door| door.engine()).ok_or_else(starting)?;
+    let starting = || {
+        WireError(QueryError::Unavailable(
+            "a querier is starting or stopping: try again".into(),
+        ))
+    };
+    let engine = door
+        .upgrade()
+        .and_then(|door| door.engine())
+        .ok_or_else(starting)?;
     let distribution: &Distribution = engine.distribution().ok_or_else(starting)?;
     let visit = distribution.visits.join(&context.headers)?;
-    let config = context.builder.config().take().unwrap_or_default().with_extension(visit.clone());
+    let config = context
+        .builder
+        .config()
+        .take()
+        .unwrap_or_default()
+        .with_extension(visit.clone());
     let builder = session::of_task(engine.base(), config, &visit.runtime);
     let builder = builder
         .with_distributed_user_codec_arc(distribution.codec.clone())
         .with_distributed_channel_resolver(distribution.channels.clone())
         .with_distributed_passthrough_headers(visit.headers())?
-        .with_distributed_worker_plan_rewrite_handler(move |event: WorkerPlanRewriteEvent<'_>| guarded(event, &visit));
+        .with_distributed_worker_plan_rewrite_handler(move |event: WorkerPlanRewriteEvent<'_>| {
+            guarded(event, &visit)
+        });
     Ok(builder.build())
 }
 
 /// Makes a task's plan stop when its query is canceled.
-fn guarded(event: WorkerPlanRewriteEvent<'_>, visit: &Visit) -> Result<WorkerPlanRewriteEventResponse> {
-    // Operator metrics are matched by position in the plan, so no node may be added when they are collected.
+fn guarded(
+    event: WorkerPlanRewriteEvent<'_>,
+    visit: &Visit,
+) -> Result<WorkerPlanRewriteEventResponse> {
+    // Operator metrics are matched by position in the plan, so no node may be added when they are
+    // collected.
     let measured = DistributedConfig::from_session_config(event.session_config)?.collect_metrics;
     let plan = lifetime::guard_task(event.plan, &visit.lifetime, measured)?;
     Ok(WorkerPlanRewriteEventResponse::new(plan))
@@ -121,7 +148,11 @@ impl<S: Service<Request<Body>>> Service<Request<Body>> for Attended<S> {
     }
 
     fn call(&mut self, request: Request<Body>) -> S::Future {
-        let query = request.headers().get(QUERY).and_then(|id| id.to_str().ok()).map(str::to_owned);
+        let query = request
+            .headers()
+            .get(QUERY)
+            .and_then(|id| id.to_str().ok())
+            .map(str::to_owned);
         let request = match query {
             Some(query) if request.uri().path().ends_with(ASKER) => {
                 let door = self.door.clone();

@@ -21,7 +21,8 @@ use crate::engine::Views;
 use crate::range::tenants::TENANT_LABEL;
 use crate::{Engine, MetricsAnswer, QueryError};
 
-/// If the time range has at most this many log lines, their size is measured. Otherwise block statistics estimate it.
+/// If the time range has at most this many log lines, their size is measured. Otherwise block
+/// statistics estimate it.
 const EXACT_LINES: u64 = 200_000;
 /// To find log patterns, about this many lines are sampled from each batch of scanned rows.
 const SAMPLED_LINES: usize = 256;
@@ -47,7 +48,8 @@ pub struct CountsQuery {
 pub enum CountBy {
     /// Groups lines by the named resource labels, or by all stream labels.
     Labels(Wanted),
-    /// Groups lines by their pattern and log level, which are returned as the labels `pattern` and `level`.
+    /// Groups lines by their pattern and log level, which are returned as the labels `pattern` and
+    /// `level`.
     Pattern,
 }
 
@@ -63,7 +65,8 @@ pub struct Count {
 /// The line and byte counts for each label set, keyed by the start time of each query step.
 pub type LineCounts = BTreeMap<Labels, BTreeMap<i64, Count>>;
 
-/// The label names and services of logs, taken from the catalog without a scan. A list is `None` if it is incomplete.
+/// The label names and services of logs, taken from the catalog without a scan. A list is `None` if
+/// it is incomplete.
 pub struct Listed {
     /// The names of the stream labels.
     pub labels: Option<BTreeSet<String>>,
@@ -84,14 +87,20 @@ impl Engine {
         tenants: &TenantSet,
         query: CountsQuery,
     ) -> BoxFuture<'_, Result<MetricsAnswer<(LineCounts, Scanned)>, QueryError>> {
-        self.ask(tenants.clone(), Duration::MAX, move |engine, tenants, missing, lifetime| {
-            let query = query.clone();
-            Box::pin(async move {
-                let views = engine.views(&tenants, &[Signal::Logs].into(), &lifetime).await?;
-                missing.note(&views);
-                engine.count_in(&views, query, &lifetime).await
-            })
-        })
+        self.ask(
+            tenants.clone(),
+            Duration::MAX,
+            move |engine, tenants, missing, lifetime| {
+                let query = query.clone();
+                Box::pin(async move {
+                    let views = engine
+                        .views(&tenants, &[Signal::Logs].into(), &lifetime)
+                        .await?;
+                    missing.note(&views);
+                    engine.count_in(&views, query, &lifetime).await
+                })
+            },
+        )
     }
 
     pub(super) async fn count_in(
@@ -101,14 +110,27 @@ impl Engine {
         lifetime: &Arc<Lifetime>,
     ) -> Result<(LineCounts, Scanned), QueryError> {
         let scans = self.scans(views, &query.selector, &query.time, lifetime);
-        let Some((any, _)) = scans.first() else { return Ok(Default::default()) };
-        let lines: u64 = scans.iter().flat_map(|(_, view)| rows_in(view, &query.time)).map(|rows| rows.items).sum();
+        let Some((any, _)) = scans.first() else {
+            return Ok(Default::default());
+        };
+        let lines: u64 = scans
+            .iter()
+            .flat_map(|(_, view)| rows_in(view, &query.time))
+            .map(|rows| rows.items)
+            .sum();
         let counts = Mutex::new((LineCounts::new(), Charge::new(&any.lifetime, any.bounds)));
-        let counter = Arc::new(Counter { query, is_exact: lines <= EXACT_LINES, counts });
+        let counter = Arc::new(Counter {
+            query,
+            is_exact: lines <= EXACT_LINES,
+            counts,
+        });
         for (scan, view) in &scans {
             scan.run(view, counter.clone()).await?;
         }
-        Ok((std::mem::take(&mut counter.counts.lock().0), *any.scanned.lock()))
+        Ok((
+            std::mem::take(&mut counter.counts.lock().0),
+            *any.scanned.lock(),
+        ))
     }
 
     /// Lists the label names and services of the blocks and tails that overlap a time range.
@@ -117,23 +139,34 @@ impl Engine {
         tenants: &TenantSet,
         time: RangeInclusive<i64>,
     ) -> BoxFuture<'_, Result<MetricsAnswer<Listed>, QueryError>> {
-        self.ask(tenants.clone(), Duration::MAX, move |engine, tenants, missing, lifetime| {
-            let time = time.clone();
-            Box::pin(async move {
-                let views = engine.views(&tenants, &[Signal::Logs].into(), &lifetime).await?;
-                missing.note(&views);
-                let all = || views.iter().flat_map(|(_, views)| views.values());
-                let keys = Keys::new(all().flat_map(|view| rows_in(view, &time)));
-                // The catalog's label lists cannot be used during a delete, because they still include the deleted
-                // lines.
-                let is_usable = all().all(|view| view.deletes.is_empty()) && keys.services() != Some(&[]);
-                let keys = if is_usable { keys } else { Keys::default() };
-                let tenant = (views.len() > 1).then_some(TENANT_LABEL);
-                let labels =
-                    keys.stream_labels().map(|names| names.into_iter().chain(tenant).map(String::from).collect());
-                Ok(Listed { labels, services: keys.services().map(|all| all.iter().cloned().collect()) })
-            })
-        })
+        self.ask(
+            tenants.clone(),
+            Duration::MAX,
+            move |engine, tenants, missing, lifetime| {
+                let time = time.clone();
+                Box::pin(async move {
+                    let views = engine
+                        .views(&tenants, &[Signal::Logs].into(), &lifetime)
+                        .await?;
+                    missing.note(&views);
+                    let all = || views.iter().flat_map(|(_, views)| views.values());
+                    let keys = Keys::new(all().flat_map(|view| rows_in(view, &time)));
+                    // The catalog's label lists cannot be used during a delete, because they still
+                    // include the deleted lines.
+                    let is_usable =
+                        all().all(|view| view.deletes.is_empty()) && keys.services() != Some(&[]);
+                    let keys = if is_usable { keys } else { Keys::default() };
+                    let tenant = (views.len() > 1).then_some(TENANT_LABEL);
+                    let labels = keys
+                        .stream_labels()
+                        .map(|names| names.into_iter().chain(tenant).map(String::from).collect());
+                    Ok(Listed {
+                        labels,
+                        services: keys.services().map(|all| all.iter().cloned().collect()),
+                    })
+                })
+            },
+        )
     }
 }
 
@@ -154,16 +187,32 @@ impl Sink for Counter {
     fn take(self: Arc<Self>, rows: Rows) -> BoxFuture<'static, Result<Rows, QueryError>> {
         Box::pin(async move {
             let mut rows = rows.filtered().await?;
-            let (all, mut columns) = (rows.table.rows(), self.group_columns(&rows.scan.search.keys));
+            let (all, mut columns) = (
+                rows.table.rows(),
+                self.group_columns(&rows.scan.search.keys),
+            );
             if matches!(self.query.by, CountBy::Pattern) && !self.is_exact {
-                // Sample rows by multiples of the golden ratio. A fixed stride could miss log lines that repeat
-                // periodically.
+                // Sample rows by multiples of the golden ratio. A fixed stride could miss log lines
+                // that repeat periodically.
                 let share = SAMPLED_LINES as f64 / all as f64;
-                rows.table.retain((0..all).map(|row| (row as f64 * 0.618_033_988_75).fract() < share).collect())?;
+                rows.table.retain(
+                    (0..all)
+                        .map(|row| (row as f64 * 0.618_033_988_75).fract() < share)
+                        .collect(),
+                )?;
             }
-            columns.extend((self.query.needs_bytes && (self.is_exact || mean_bytes(&rows).is_none())).then_some(BODY));
-            columns.extend((self.step_of(*rows.time.start()) != self.step_of(*rows.time.end())).then_some(TIME));
-            rows.then(columns, move |rows| self.count(rows, all as f64 / rows.table.rows() as f64)).await
+            columns.extend(
+                (self.query.needs_bytes && (self.is_exact || mean_bytes(&rows).is_none()))
+                    .then_some(BODY),
+            );
+            columns.extend(
+                (self.step_of(*rows.time.start()) != self.step_of(*rows.time.end()))
+                    .then_some(TIME),
+            );
+            rows.then(columns, move |rows| {
+                self.count(rows, all as f64 / rows.table.rows() as f64)
+            })
+            .await
         })
     }
 }
@@ -186,42 +235,72 @@ impl Counter {
     fn groups(&self, Rows { scan, table, .. }: &Rows) -> Result<Outcomes<Labels>, QueryError> {
         let CountBy::Labels(wanted) = &self.query.by else {
             let (body, level, rows) = (table.texts(&BODY), table.texts(&LEVEL), 0..table.rows());
-            let pattern = |row| Some(Labels::new([("level", level(row)), ("pattern", &Shape::logql(body(row))?)]));
-            return Ok(Outcomes { of_row: (0..rows.end as u32).collect(), results: rows.map(pattern).collect() });
-        };
-        table.by_labels(&self.group_columns(&scan.search.keys), &|| scan.lifetime.check(), |labels: &mut LabelSet| {
-            if scan.names_tenant {
-                labels.set(TENANT_LABEL, scan.source.tenant.as_str(), Category::Stream);
-            }
-            let shown = labels.iter().filter(|(name, _, from)| match wanted {
-                Wanted::All => *from == Category::Stream,
-                names => names.has(name),
+            let pattern = |row| {
+                Some(Labels::new([
+                    ("level", level(row)),
+                    ("pattern", &Shape::logql(body(row))?),
+                ]))
+            };
+            return Ok(Outcomes {
+                of_row: (0..rows.end as u32).collect(),
+                results: rows.map(pattern).collect(),
             });
-            Ok(Some(Labels::new(shown.map(|(name, value, _)| (name, value)))))
-        })
+        };
+        table.by_labels(
+            &self.group_columns(&scan.search.keys),
+            &|| scan.lifetime.check(),
+            |labels: &mut LabelSet| {
+                if scan.names_tenant {
+                    labels.set(TENANT_LABEL, scan.source.tenant.as_str(), Category::Stream);
+                }
+                let shown = labels.iter().filter(|(name, _, from)| match wanted {
+                    Wanted::All => *from == Category::Stream,
+                    names => names.has(name),
+                });
+                Ok(Some(Labels::new(
+                    shown.map(|(name, value, _)| (name, value)),
+                )))
+            },
+        )
     }
 
     /// Counts a batch of scanned rows. Each row counts as `weight` lines, to make up for sampling.
     fn count(&self, rows: &Rows, weight: f64) -> Result<(), QueryError> {
-        let (groups, times, body) = (self.groups(rows)?, rows.table.times(), rows.table.texts(&BODY));
+        let (groups, times, body) = (
+            self.groups(rows)?,
+            rows.table.times(),
+            rows.table.texts(&BODY),
+        );
         let mean = mean_bytes(rows).filter(|_| rows.table.get(&BODY).is_none());
-        let (mut steps, mut step) =
-            (vec![Vec::<(i64, Count)>::new(); groups.results.len()], self.step_of(*rows.time.start()));
+        let (mut steps, mut step) = (
+            vec![Vec::<(i64, Count)>::new(); groups.results.len()],
+            self.step_of(*rows.time.start()),
+        );
         for (row, group) in groups.of_row.iter().enumerate() {
-            if let Some(time) =
-                times.get(row).filter(|time| !(step..step.saturating_add(self.query.step)).contains(time))
+            if let Some(time) = times
+                .get(row)
+                .filter(|time| !(step..step.saturating_add(self.query.step)).contains(time))
             {
                 step = self.step_of(*time);
             }
-            let line = Count { lines: weight, bytes: weight * mean.unwrap_or_else(|| body(row).len() as f64) };
-            match steps[*group as usize].last_mut().filter(|last| last.0 == step) {
+            let line = Count {
+                lines: weight,
+                bytes: weight * mean.unwrap_or_else(|| body(row).len() as f64),
+            };
+            match steps[*group as usize]
+                .last_mut()
+                .filter(|last| last.0 == step)
+            {
                 Some((_, count)) => *count += line,
                 None => steps[*group as usize].push((step, line)),
             }
         }
         let (counts, charge) = &mut *self.counts.lock();
-        for (labels, steps) in
-            groups.results.into_iter().zip(steps).filter_map(|(labels, steps)| Some((labels?, steps)))
+        for (labels, steps) in groups
+            .results
+            .into_iter()
+            .zip(steps)
+            .filter_map(|(labels, steps)| Some((labels?, steps)))
         {
             if !counts.contains_key(&labels) {
                 if matches!(self.query.by, CountBy::Pattern) && counts.len() >= MAX_PATTERNS {
@@ -231,17 +310,21 @@ impl Counter {
             }
             let all = counts.entry(labels).or_default();
             let before = all.len();
-            steps.into_iter().for_each(|(step, count)| *all.entry(step).or_default() += count);
+            steps
+                .into_iter()
+                .for_each(|(step, count)| *all.entry(step).or_default() += count);
             charge.add(64 * (all.len() - before))?;
         }
         Ok(())
     }
 }
 
-/// Estimates the mean line length of these rows from block statistics. Returns `None` for rows of several services,
-/// because line lengths differ too much between services.
+/// Estimates the mean line length of these rows from block statistics. Returns `None` for rows of
+/// several services, because line lengths differ too much between services.
 fn mean_bytes(rows: &Rows) -> Option<f64> {
-    let reader = rows.reader().filter(|reader| reader.service_of(&rows.range).is_some())?;
+    let reader = rows
+        .reader()
+        .filter(|reader| reader.service_of(&rows.range).is_some())?;
     Some(reader.body_bytes(&rows.range)? as f64 / rows.range.rows.len() as f64)
 }
 

@@ -1,4 +1,5 @@
-//! Connects LogQL's metric queries to `range`. The lines of each range aggregation become series of samples.
+//! Connects LogQL's metric queries to `range`. The lines of each range aggregation become series of
+//! samples.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -33,7 +34,10 @@ struct LogQl {
 }
 
 pub(crate) fn parse(text: &str) -> Result<Box<dyn Language>, ParseError> {
-    Ok(Box::new(LogQl { query: Metric::parse(text)?.into(), scanned: Arc::default() }))
+    Ok(Box::new(LogQl {
+        query: Metric::parse(text)?.into(),
+        scanned: Arc::default(),
+    }))
 }
 
 impl Engine {
@@ -45,7 +49,10 @@ impl Engine {
         params: Params,
         caching: Caching,
     ) -> BoxFuture<'_, Result<(MetricsAnswer<Answer>, Scanned), QueryError>> {
-        let language = Arc::new(LogQl { query, scanned: Arc::default() });
+        let language = Arc::new(LogQl {
+            query,
+            scanned: Arc::default(),
+        });
         let answer = self.query(tenants, language.clone(), params, Duration::MAX, caching);
         Box::pin(async move { Ok((answer.await?, *language.scanned.lock())) })
     }
@@ -85,27 +92,52 @@ impl Language for LogQl {
                 Buckets::new(request.selection),
                 Mutex::new((HashMap::default(), Charge::new(&scan.lifetime, scan.bounds))),
             );
-            let sampler = Arc::new(Sampler { range: range.clone(), buckets, held: request.held.clone(), series });
-            Arc::new(scan).run(request.view, sampler.clone()).await?;
-            let series = std::mem::take(&mut sampler.series.lock().0).into_iter().map(|(labels, samples)| {
-                let (times, values) = samples.finish(range.merge());
-                (labels, Found { times, values, keeps_repeats: true, ..Found::default() })
+            let sampler = Arc::new(Sampler {
+                range: range.clone(),
+                buckets,
+                held: request.held.clone(),
+                series,
             });
-            Ok(Selected { series: series.collect(), divisible: true })
+            Arc::new(scan).run(request.view, sampler.clone()).await?;
+            let series = std::mem::take(&mut sampler.series.lock().0)
+                .into_iter()
+                .map(|(labels, samples)| {
+                    let (times, values) = samples.finish(range.merge());
+                    (
+                        labels,
+                        Found {
+                            times,
+                            values,
+                            keeps_repeats: true,
+                            ..Found::default()
+                        },
+                    )
+                });
+            Ok(Selected {
+                series: series.collect(),
+                divisible: true,
+            })
         })
     }
 
     fn probe<'a>(&'a self, request: Request<'a>) -> BoxFuture<'a, Result<Probe, QueryError>> {
         Box::pin(async move {
             let predicate = self.scan(&request)?.0.search.predicate;
-            let plan = plan::plan(request.source, request.view, Vec::new(), predicate, true).await?;
-            Ok(Probe { series: Vec::new(), rows: plan.pruned.inside.rows_selected as u64 })
+            let plan =
+                plan::plan(request.source, request.view, Vec::new(), predicate, true).await?;
+            Ok(Probe {
+                series: Vec::new(),
+                rows: plan.pruned.inside.rows_selected as u64,
+            })
         })
     }
 
     fn margins(&self, _: &Engine) -> Margins {
         // The time of a line is rounded up to a millisecond.
-        Margins { cached_ms: 1, read_ms: 1 }
+        Margins {
+            cached_ms: 1,
+            read_ms: 1,
+        }
     }
 
     fn reads_slices(&self) -> bool {
@@ -115,14 +147,36 @@ impl Language for LogQl {
 
 impl LogQl {
     fn scan(&self, request: &Request<'_>) -> Result<(Scan, &Range), QueryError> {
-        let Request { engine, source, view, selection, lifetime, .. } = *request;
-        let range =
-            self.query.range(selection.span).ok_or_else(|| QueryError::Internal("a selection has no range".into()))?;
-        let selector = Selector { matchers: selection.matchers.clone(), pipeline: range.selector.pipeline.clone() };
+        let Request {
+            engine,
+            source,
+            view,
+            selection,
+            lifetime,
+            ..
+        } = *request;
+        let range = self
+            .query
+            .range(selection.span)
+            .ok_or_else(|| QueryError::Internal("a selection has no range".into()))?;
+        let selector = Selector {
+            matchers: selection.matchers.clone(),
+            pipeline: range.selector.pipeline.clone(),
+        };
         let keys = Keys::new(rows_in(view, &Buckets::new(selection).all()));
         let search = Search::new(&selector, &range.output(), keys, seam::unix_nanos());
         let (source, lifetime, scanned) = (source.clone(), lifetime.clone(), self.scanned.clone());
-        Ok((Scan { search, source, lifetime, bounds: engine.bounds(), scanned, names_tenant: false }, range))
+        Ok((
+            Scan {
+                search,
+                source,
+                lifetime,
+                bounds: engine.bounds(),
+                scanned,
+                names_tenant: false,
+            },
+            range,
+        ))
     }
 }
 
@@ -134,13 +188,18 @@ struct Sampler {
     series: Mutex<(HashMap<Labels, Samples>, Charge)>,
 }
 
-/// The index of a log line's series, and the line's value. `None` means that the value is the length of the log body.
+/// The index of a log line's series, and the line's value. `None` means that the value is the
+/// length of the log body.
 type Sample = (usize, Option<f64>);
 
 impl Sink for Sampler {
     fn columns(&self, search: &Search) -> Vec<Column> {
         let body = (self.range.measure == Measure::Bytes).then_some(BODY);
-        search.columns(&self.range.output()).into_iter().chain(body).collect()
+        search
+            .columns(&self.range.output())
+            .into_iter()
+            .chain(body)
+            .collect()
     }
 
     fn time(&self) -> RangeInclusive<i64> {
@@ -149,7 +208,10 @@ impl Sink for Sampler {
 
     fn take(self: Arc<Self>, rows: Rows) -> BoxFuture<'static, Result<Rows, QueryError>> {
         let mut columns = self.columns(&rows.scan.search);
-        let in_one_bucket = self.buckets.of(*rows.time.start()).contains(rows.time.end());
+        let in_one_bucket = self
+            .buckets
+            .of(*rows.time.start())
+            .contains(rows.time.end());
         columns.extend((!in_one_bucket || self.range.merge() == Merge::Never).then_some(TIME));
         Box::pin(rows.then(columns, move |rows| {
             let (labels, outcomes) = self.evaluate(rows)?;
@@ -160,64 +222,112 @@ impl Sink for Sampler {
 }
 
 impl Sampler {
-    /// Runs the pipeline on a batch of scanned rows. Returns their series, and the sample of each row.
+    /// Runs the pipeline on a batch of scanned rows. Returns their series, and the sample of each
+    /// row.
     fn evaluate(
         &self,
-        Rows { scan, table, charge, .. }: &mut Rows,
+        Rows {
+            scan,
+            table,
+            charge,
+            ..
+        }: &mut Rows,
     ) -> Result<(Vec<Labels>, Outcomes<Sample>), QueryError> {
         let (mut series, mut known, mut key) = (Vec::new(), HashMap::default(), Vec::new());
         let has_text = scan.search.rest().reads_line();
-        let outcomes = scan.search.run(table, &self.range.output(), &|| scan.lifetime.check(), |line| {
-            self.range.to_series(&mut line.labels).map_err(QueryError::Invalid)?;
-            let value = match self.range.measure {
-                Measure::Lines => Some(1.0),
-                Measure::Bytes => has_text.then_some(line.text.len() as f64),
-                Measure::Unwrapped => Some(line.value),
-            };
-            let pairs = line.labels.iter().map(|(name, value, _)| (name, value));
-            key.clear();
-            // The byte 0xff is a safe separator between labels, because it never occurs in UTF-8.
-            for part in pairs.clone().flat_map(|(name, value)| [name.as_bytes(), b"=", value.as_bytes(), b"\xff"]) {
-                key.extend_from_slice(part);
-            }
-            if let Some(at) = known.get(&key) {
-                return Ok((*at, value));
-            }
-            known.insert(key.clone(), series.len());
-            series.push(Labels::from_sorted(pairs));
-            charge.add(2 * key.len()).map(|()| (series.len() - 1, value))
-        })?;
+        let outcomes = scan.search.run(
+            table,
+            &self.range.output(),
+            &|| scan.lifetime.check(),
+            |line| {
+                self.range
+                    .to_series(&mut line.labels)
+                    .map_err(QueryError::Invalid)?;
+                let value = match self.range.measure {
+                    Measure::Lines => Some(1.0),
+                    Measure::Bytes => has_text.then_some(line.text.len() as f64),
+                    Measure::Unwrapped => Some(line.value),
+                };
+                let pairs = line.labels.iter().map(|(name, value, _)| (name, value));
+                key.clear();
+                // The byte 0xff is a safe separator between labels, because it never occurs in
+                // UTF-8.
+                for part in pairs
+                    .clone()
+                    .flat_map(|(name, value)| [name.as_bytes(), b"=", value.as_bytes(), b"\xff"])
+                {
+                    key.extend_from_slice(part);
+                }
+                if let Some(at) = known.get(&key) {
+                    return Ok((*at, value));
+                }
+                known.insert(key.clone(), series.len());
+                series.push(Labels::from_sorted(pairs));
+                charge
+                    .add(2 * key.len())
+                    .map(|()| (series.len() - 1, value))
+            },
+        )?;
         Ok((series, outcomes))
     }
 
-    /// Turns scanned rows into samples. Consecutive rows in the same time bucket are processed together.
+    /// Turns scanned rows into samples. Consecutive rows in the same time bucket are processed
+    /// together.
     fn samples(&self, rows: &Rows, outcomes: &Outcomes<Sample>, series: usize) -> Vec<Samples> {
-        let (merge, times, body) = (self.range.merge(), rows.table.times(), rows.table.texts(&BODY));
-        let (mut samples, mut run) = (Vec::from_iter((0..series).map(|_| Samples::default())), 0..0);
+        let (merge, times, body) = (
+            self.range.merge(),
+            rows.table.times(),
+            rows.table.texts(&BODY),
+        );
+        let (mut samples, mut run) = (
+            Vec::from_iter((0..series).map(|_| Samples::default())),
+            0..0,
+        );
         while run.end < rows.table.rows() {
-            let bucket = self.buckets.of(*times.get(run.end).unwrap_or(rows.time.start()));
-            let length = times.iter().skip(run.end).position(|time| !bucket.contains(time));
+            let bucket = self
+                .buckets
+                .of(*times.get(run.end).unwrap_or(rows.time.start()));
+            let length = times
+                .iter()
+                .skip(run.end)
+                .position(|time| !bucket.contains(time));
             run = run.end..length.map_or(rows.table.rows(), |length| run.end + length);
             if !self.buckets.is_in_window(*bucket.end()) {
                 continue;
             }
             if self.range.measure == Measure::Lines && outcomes.results.len() < run.len() {
-                let counted = outcomes.results.iter().zip(outcomes.counts(run.clone())).filter(|(_, count)| *count > 0);
-                for ((series, _), count) in counted.filter_map(|(sample, count)| sample.zip(Some(count))) {
+                let counted = outcomes
+                    .results
+                    .iter()
+                    .zip(outcomes.counts(run.clone()))
+                    .filter(|(_, count)| *count > 0);
+                for ((series, _), count) in
+                    counted.filter_map(|(sample, count)| sample.zip(Some(count)))
+                {
                     samples[series].add(*bucket.end(), count.into(), merge);
                 }
                 continue;
             }
             for row in run.clone() {
-                let Some((series, value)) = outcomes.results[outcomes.of_row[row] as usize] else { continue };
-                let time = if merge == Merge::Never { times[row] } else { *bucket.end() };
+                let Some((series, value)) = outcomes.results[outcomes.of_row[row] as usize] else {
+                    continue;
+                };
+                let time = if merge == Merge::Never {
+                    times[row]
+                } else {
+                    *bucket.end()
+                };
                 samples[series].add(time, value.unwrap_or_else(|| body(row).len() as f64), merge);
             }
         }
         samples
     }
 
-    fn keep(&self, scan: &Scan, part: impl Iterator<Item = (Labels, Samples)>) -> Result<(), QueryError> {
+    fn keep(
+        &self,
+        scan: &Scan,
+        part: impl Iterator<Item = (Labels, Samples)>,
+    ) -> Result<(), QueryError> {
         let (all, charge) = &mut *self.series.lock();
         let (series, mut before, mut after, mut bytes) = (all.len(), 0, 0, 0);
         for (labels, samples) in part.filter(|(_, samples)| samples.count() > 0) {
@@ -231,6 +341,11 @@ impl Sampler {
         }
         charge.add(bytes)?;
         self.held.let_go((0, before.saturating_sub(after)));
-        self.held.check(self.held.add(((all.len() - series) as u64, after.saturating_sub(before))), 0, scan.bounds)
+        self.held.check(
+            self.held
+                .add(((all.len() - series) as u64, after.saturating_sub(before))),
+            0,
+            scan.bounds,
+        )
     }
 }

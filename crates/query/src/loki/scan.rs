@@ -1,7 +1,8 @@
-//! Reads one tenant's blocks and tails in concurrent tasks, and passes the selected log records to a [`Sink`].
+//! Reads one tenant's blocks and tails in concurrent tasks, and passes the selected log records to
+//! a [`Sink`].
 //!
-//! A query for the newest lines reads the newest rows first. Once it has enough lines, its time range shrinks. Older
-//! granules are then skipped, and older blocks are never opened.
+//! A query for the newest lines reads the newest rows first. Once it has enough lines, its time
+//! range shrinks. Older granules are then skipped, and older blocks are never opened.
 
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
@@ -71,7 +72,8 @@ pub(super) trait Sink: Send + Sync {
     /// Returns the time range from which the query still needs rows, in Unix nanoseconds.
     fn time(&self) -> RangeInclusive<i64>;
 
-    /// Returns whether to scan the newest or the oldest rows first. `None` if the query needs all rows.
+    /// Returns whether to scan the newest or the oldest rows first. `None` if the query needs all
+    /// rows.
     fn direction(&self) -> Option<Direction> {
         None
     }
@@ -93,7 +95,8 @@ pub(super) struct Scan {
 struct Part {
     unit: Arc<Unit>,
     time: RangeInclusive<i64>,
-    /// The range of rows to read from a block. It is unused for a tail, which is read by time range.
+    /// The range of rows to read from a block. It is unused for a tail, which is read by time
+    /// range.
     rows: RowRange,
 }
 
@@ -102,8 +105,12 @@ fn overlap(a: &RangeInclusive<i64>, b: &RangeInclusive<i64>) -> Option<RangeIncl
 }
 
 /// Returns the metadata of the blocks and tails that overlap a time range.
-pub(super) fn rows_in<'a>(view: &'a View, time: &RangeInclusive<i64>) -> impl Iterator<Item = &'a v1::TenantRows> {
-    view.rows().filter(|rows| overlap(time, &(rows.min_time..=rows.max_time)).is_some())
+pub(super) fn rows_in<'a>(
+    view: &'a View,
+    time: &RangeInclusive<i64>,
+) -> impl Iterator<Item = &'a v1::TenantRows> {
+    view.rows()
+        .filter(|rows| overlap(time, &(rows.min_time..=rows.max_time)).is_some())
 }
 
 impl Engine {
@@ -115,14 +122,36 @@ impl Engine {
         time: &RangeInclusive<i64>,
         lifetime: &Arc<Lifetime>,
     ) -> Vec<(Arc<Scan>, &'a View)> {
-        let (scanned, bounds, names_tenant) = (Arc::<Mutex<Scanned>>::default(), self.bounds(), views.len() > 1);
+        let (scanned, bounds, names_tenant) = (
+            Arc::<Mutex<Scanned>>::default(),
+            self.bounds(),
+            views.len() > 1,
+        );
         let scans = views.iter().filter_map(|(source, of_signals)| {
             let view = &**of_signals.get(&Signal::Logs)?;
             let matchers = of_tenant(&selector.matchers, &source.tenant, views.len())?.to_vec();
-            let selector = Selector { matchers, pipeline: selector.pipeline.clone() };
-            let search = Search::new(&selector, &Wanted::All, Keys::new(rows_in(view, time)), seam::unix_nanos());
+            let selector = Selector {
+                matchers,
+                pipeline: selector.pipeline.clone(),
+            };
+            let search = Search::new(
+                &selector,
+                &Wanted::All,
+                Keys::new(rows_in(view, time)),
+                seam::unix_nanos(),
+            );
             let (source, lifetime, scanned) = (source.clone(), lifetime.clone(), scanned.clone());
-            Some((Arc::new(Scan { search, source, lifetime, bounds, scanned, names_tenant }), view))
+            Some((
+                Arc::new(Scan {
+                    search,
+                    source,
+                    lifetime,
+                    bounds,
+                    scanned,
+                    names_tenant,
+                }),
+                view,
+            ))
         });
         scans.collect()
     }
@@ -131,35 +160,69 @@ impl Engine {
 impl Scan {
     pub fn count(&self, unit: &Unit, change: impl FnOnce(&mut Read)) {
         let scanned = &mut *self.scanned.lock();
-        change(if matches!(unit, Unit::Tail(_)) { &mut scanned.tails } else { &mut scanned.blocks });
+        change(if matches!(unit, Unit::Tail(_)) {
+            &mut scanned.tails
+        } else {
+            &mut scanned.blocks
+        });
     }
 
     pub async fn run(self: &Arc<Self>, view: &View, sink: Arc<dyn Sink>) -> Result<(), QueryError> {
-        let (columns, direction) = (self.search.all_columns(sink.columns(&self.search)), sink.direction());
-        let rank = |time: &RangeInclusive<i64>| direction.map(|d| d.rank(*time.start()).min(d.rank(*time.end())));
+        let (columns, direction) = (
+            self.search.all_columns(sink.columns(&self.search)),
+            sink.direction(),
+        );
+        let rank = |time: &RangeInclusive<i64>| {
+            direction.map(|d| d.rank(*time.start()).min(d.rank(*time.end())))
+        };
         let (mut blocks, mut tails) = (view.blocks.clone(), view.tails.clone());
         blocks.sort_by_key(|block| rank(&(block.rows().min_time..=block.rows().max_time)));
         let mut blocks = blocks.into_iter();
-        // Raise concurrency gradually, so that a query which needs few lines ends before many reads have started.
+        // Raise concurrency gradually, so that a query which needs few lines ends before many reads
+        // have started.
         let mut started = 0;
         for wave in 0.. {
             let time = sink.time();
-            let in_time =
-                blocks.by_ref().filter(|b| overlap(&time, &(b.rows().min_time..=b.rows().max_time)).is_some());
-            let blocks = Vec::from_iter(in_time.take(if wave == 0 { OPEN_BLOCKS / 4 } else { OPEN_BLOCKS }));
+            let in_time = blocks
+                .by_ref()
+                .filter(|b| overlap(&time, &(b.rows().min_time..=b.rows().max_time)).is_some());
+            let blocks = Vec::from_iter(in_time.take(if wave == 0 {
+                OPEN_BLOCKS / 4
+            } else {
+                OPEN_BLOCKS
+            }));
             if blocks.is_empty() && tails.is_empty() {
                 break;
             }
             let (tails, deletes) = (std::mem::take(&mut tails), view.deletes.clone());
-            let some = View { blocks, tails, deletes, ..View::empty(Signal::Logs) };
-            let plan = Arc::new(plan::plan(&self.source, &some, columns.clone(), self.predicate(&time), true).await?);
+            let some = View {
+                blocks,
+                tails,
+                deletes,
+                ..View::empty(Signal::Logs)
+            };
+            let plan = Arc::new(
+                plan::plan(
+                    &self.source,
+                    &some,
+                    columns.clone(),
+                    self.predicate(&time),
+                    true,
+                )
+                .await?,
+            );
             let mut parts = self.parts(&plan, &*sink);
-            // If times do not decide the order, read tails before blocks, because leaders keep tails only for a short
-            // time.
+            // If times do not decide the order, read tails before blocks, because leaders keep
+            // tails only for a short time.
             parts.sort_by_key(|part| (rank(&part.time), matches!(*part.unit, Unit::Block(_))));
             let mut running = FuturesUnordered::new();
             for part in parts {
-                if running.len() >= (1 + started / 8).max(self.bounds.tasks.min(2)).min(self.bounds.tasks * 4).min(16) {
+                if running.len()
+                    >= (1 + started / 8)
+                        .max(self.bounds.tasks.min(2))
+                        .min(self.bounds.tasks * 4)
+                        .min(16)
+                {
                     running.try_next().await?;
                 }
                 if overlap(&part.time, &sink.time()).is_some() {
@@ -174,7 +237,11 @@ impl Scan {
     }
 
     fn predicate(&self, time: &RangeInclusive<i64>) -> Predicate {
-        Predicate { min_time: *time.start(), max_time: *time.end(), ..self.search.predicate.clone() }
+        Predicate {
+            min_time: *time.start(),
+            max_time: *time.end(),
+            ..self.search.predicate.clone()
+        }
     }
 
     fn parts(&self, plan: &TablePlan, sink: &dyn Sink) -> Vec<Part> {
@@ -183,18 +250,38 @@ impl Scan {
         scanned.granules_kept += plan.pruned.inside.granules_kept as u64;
         for unit in &plan.units {
             let whole = unit.time().0..=unit.time().1;
-            let part = |time, rows| Part { unit: unit.clone(), time, rows };
+            let part = |time, rows| Part {
+                unit: unit.clone(),
+                time,
+                rows,
+            };
             match &**unit {
                 Unit::Tail(tail) => {
-                    let direction = sink.direction().filter(|_| tail.rows.items > TAIL_ROWS as u64);
-                    let slices = overlap(&whole, &sink.time()).into_iter().flat_map(|time| slices(time, direction));
-                    parts.extend(slices.map(|time| part(time, RowRange { row_group: 0, rows: 0..0 })));
+                    let direction = sink
+                        .direction()
+                        .filter(|_| tail.rows.items > TAIL_ROWS as u64);
+                    let slices = overlap(&whole, &sink.time())
+                        .into_iter()
+                        .flat_map(|time| slices(time, direction));
+                    parts.extend(slices.map(|time| {
+                        part(
+                            time,
+                            RowRange {
+                                row_group: 0,
+                                rows: 0..0,
+                            },
+                        )
+                    }));
                 }
                 Unit::Block(block) => {
-                    let Some((reader, mut granules)) = block.reader().zip(block.granules()) else { continue };
+                    let Some((reader, mut granules)) = block.reader().zip(block.granules()) else {
+                        continue;
+                    };
                     join_neighbours(&mut granules, reader, &plan.request.columns);
                     parts.extend(
-                        granules.into_iter().map(|rows| part(reader.time_of(&rows).unwrap_or(whole.clone()), rows)),
+                        granules
+                            .into_iter()
+                            .map(|rows| part(reader.time_of(&rows).unwrap_or(whole.clone()), rows)),
                     );
                 }
             }
@@ -202,9 +289,17 @@ impl Scan {
         parts
     }
 
-    async fn read(self: Arc<Self>, plan: Arc<TablePlan>, part: Part, sink: Arc<dyn Sink>) -> Result<(), QueryError> {
+    async fn read(
+        self: Arc<Self>,
+        plan: Arc<TablePlan>,
+        part: Part,
+        sink: Arc<dyn Sink>,
+    ) -> Result<(), QueryError> {
         match &*part.unit {
-            Unit::Block(_) => self.deliver(self.rows(&part, part.rows.rows.clone()), &plan, sink).await,
+            Unit::Block(_) => {
+                self.deliver(self.rows(&part, part.rows.rows.clone()), &plan, sink)
+                    .await
+            }
             Unit::Tail(tail) => self.read_tail(tail, &plan, &part, sink).await,
         }
     }
@@ -216,9 +311,14 @@ impl Scan {
         part: &Part,
         sink: Arc<dyn Sink>,
     ) -> Result<(), QueryError> {
-        let Some(time) = overlap(&part.time, &sink.time()) else { return Ok(()) };
+        let Some(time) = overlap(&part.time, &sink.time()) else {
+            return Ok(());
+        };
         let columns = &plan.request.columns;
-        let stream = tail.leader.tail(tail.request(&self.source.tenant, columns, &self.predicate(&time))).await?;
+        let stream = tail
+            .leader
+            .tail(tail.request(&self.source.tenant, columns, &self.predicate(&time)))
+            .await?;
         let (mut stream, mut numbers) = (futures::StreamExt::fuse(stream), 0..0);
         loop {
             let (mut batches, mut bytes) = (Vec::<RecordBatch>::new(), 0);
@@ -231,31 +331,58 @@ impl Scan {
                 bytes += batch.columns().iter().map(bytes_of).sum::<usize>();
                 batches.push(batch);
             }
-            let Some(first) = batches.first() else { return Ok(()) };
-            let batch = concat_batches(&first.schema(), &batches).map_err(|e| QueryError::Internal(e.to_string()))?;
+            let Some(first) = batches.first() else {
+                return Ok(());
+            };
+            let batch = concat_batches(&first.schema(), &batches)
+                .map_err(|e| QueryError::Internal(e.to_string()))?;
             let mut rows = self.rows(part, numbers.clone());
             rows.add(columns.clone(), batch.columns().to_vec())?;
-            // Filter by time again, because a leader that runs Bonghwa's first release also sends rows outside the
-            // range.
-            rows.table.retain(rows.table.times().iter().map(|own| time.contains(own)).collect())?;
+            // Filter by time again, because a leader that runs Bonghwa's first release also sends
+            // rows outside the range.
+            rows.table.retain(
+                rows.table
+                    .times()
+                    .iter()
+                    .map(|own| time.contains(own))
+                    .collect(),
+            )?;
             self.deliver(rows, plan, sink.clone()).await?;
         }
     }
 
     fn rows(self: &Arc<Self>, part: &Part, numbers: Range<usize>) -> Rows {
-        let table = Table { numbers: (numbers.start as u32..numbers.end as u32).collect(), columns: Vec::new() };
+        let table = Table {
+            numbers: (numbers.start as u32..numbers.end as u32).collect(),
+            columns: Vec::new(),
+        };
         let (scan, unit, time) = (self.clone(), part.unit.clone(), part.time.clone());
-        Rows { scan, unit, range: part.rows.clone(), time, table, charge: Charge::new(&self.lifetime, self.bounds) }
+        Rows {
+            scan,
+            unit,
+            range: part.rows.clone(),
+            time,
+            table,
+            charge: Charge::new(&self.lifetime, self.bounds),
+        }
     }
 
-    async fn deliver(&self, rows: Rows, plan: &TablePlan, sink: Arc<dyn Sink>) -> Result<(), QueryError> {
+    async fn deliver(
+        &self,
+        rows: Rows,
+        plan: &TablePlan,
+        sink: Arc<dyn Sink>,
+    ) -> Result<(), QueryError> {
         let rows = rows.narrowed(sink.time(), &plan.deleted).await?;
-        self.count(&rows.unit, |read| read.lines_kept += rows.table.rows() as u64);
+        self.count(&rows.unit, |read| {
+            read.lines_kept += rows.table.rows() as u64
+        });
         sink.take(rows).await.map(drop)
     }
 }
 
-/// Joins adjacent granules of one service into one read, up to a size limit, because each read has a fixed cost.
+/// Joins adjacent granules of one service into one read, up to a size limit, because each read has
+/// a fixed cost.
 fn join_neighbours(granules: &mut Vec<RowRange>, reader: &BlockReader, columns: &[Column]) {
     granules.dedup_by(|next, part| {
         let width = |column: &Column| match column {
@@ -275,8 +402,8 @@ fn join_neighbours(granules: &mut Vec<RowRange>, reader: &BlockReader, columns: 
     });
 }
 
-/// Splits a tail's time range into intervals of growing length, in scan order, so that a log query can stop early.
-/// Without a direction, returns the whole range.
+/// Splits a tail's time range into intervals of growing length, in scan order, so that a log query
+/// can stop early. Without a direction, returns the whole range.
 fn slices(time: RangeInclusive<i64>, direction: Option<Direction>) -> Vec<RangeInclusive<i64>> {
     let (mut rest, mut slices) = (time, Vec::new());
     for (direction, share) in direction.iter().cycle().zip([256, 64, 16, 4]) {

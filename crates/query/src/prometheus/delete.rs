@@ -14,9 +14,9 @@ use crate::prometheus::series::{self, TARGET_INFO, Taken, Wanted};
 use crate::{Engine, QueryError};
 
 impl Engine {
-    /// Returns the series ids of at most `most` selected rows in range. A row can only be deleted whole, so selecting a
-    /// part of one (such as one histogram bucket) is an error. Selecting `target_info` is an error too, because it has
-    /// no rows.
+    /// Returns the series ids of at most `most` selected rows in range. A row can only be deleted
+    /// whole, so selecting a part of one (such as one histogram bucket) is an error. Selecting
+    /// `target_info` is an error too, because it has no rows.
     pub fn rows_of_series(
         self: &Arc<Self>,
         tenant: &TenantId,

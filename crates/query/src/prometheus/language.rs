@@ -29,31 +29,72 @@ impl Language for Query {
     }
 
     fn read<'a>(&'a self, request: Request<'a>) -> BoxFuture<'a, Result<Selected, QueryError>> {
-        let Selection { ref matchers, max_ms, windows, changes_only, starts, ends, .. } = *request.selection;
-        let samples = if changes_only { Taken::Changes } else { Taken::Values };
+        let Selection {
+            ref matchers,
+            max_ms,
+            windows,
+            changes_only,
+            starts,
+            ends,
+            ..
+        } = *request.selection;
+        let samples = if changes_only {
+            Taken::Changes
+        } else {
+            Taken::Values
+        };
         let (range, slice) = ((first_ms(request.selection), max_ms), request.slice);
-        let wanted = Wanted { matchers: matchers[..].into(), range, windows, samples, slice, starts, ends };
+        let wanted = Wanted {
+            matchers: matchers[..].into(),
+            range,
+            windows,
+            samples,
+            slice,
+            starts,
+            ends,
+        };
         Box::pin(async move {
             let series = read(request, wanted).await?;
-            // Deltas and heartbeats depend on the time range that is read. Deltas are summed from its start, and the
-            // heartbeat interval is inferred from it.
-            Ok(Selected { divisible: !series.iter().any(|(_, found)| found.delta || found.heartbeats), series })
+            // Deltas and heartbeats depend on the time range that is read. Deltas are summed from
+            // its start, and the heartbeat interval is inferred from it.
+            Ok(Selected {
+                divisible: !series
+                    .iter()
+                    .any(|(_, found)| found.delta || found.heartbeats),
+                series,
+            })
         })
     }
 
     fn probe<'a>(&'a self, request: Request<'a>) -> BoxFuture<'a, Result<Probe, QueryError>> {
-        let Selection { ref matchers, min_ms, max_ms, .. } = *request.selection;
+        let Selection {
+            ref matchers,
+            min_ms,
+            max_ms,
+            ..
+        } = *request.selection;
         Box::pin(async move {
             // The query needs these labels anyway, and will find them in the series cache.
-            let found = read(request, Wanted::new(matchers[..].into(), (min_ms, max_ms), Taken::Nothing)).await?;
-            Ok(Probe { rows: found.len() as u64, series: found.into_iter().map(|(labels, _)| labels).collect() })
+            let found = read(
+                request,
+                Wanted::new(matchers[..].into(), (min_ms, max_ms), Taken::Nothing),
+            )
+            .await?;
+            Ok(Probe {
+                rows: found.len() as u64,
+                series: found.into_iter().map(|(labels, _)| labels).collect(),
+            })
         })
     }
 
     fn margins(&self, engine: &Engine) -> Margins {
         // A silent instance is remembered for this long. Deltas are added up from midnight.
-        let silence = i64::try_from(engine.metrics_options.push_up.forget_after.as_millis()).unwrap_or(i64::MAX);
-        Margins { cached_ms: INFO_EVERY, read_ms: silence.max(DAY_MS).saturating_add(2 * INFO_EVERY) }
+        let silence = i64::try_from(engine.metrics_options.push_up.forget_after.as_millis())
+            .unwrap_or(i64::MAX);
+        Margins {
+            cached_ms: INFO_EVERY,
+            read_ms: silence.max(DAY_MS).saturating_add(2 * INFO_EVERY),
+        }
     }
 
     fn settings(&self, engine: &Engine) -> u64 {
@@ -62,13 +103,31 @@ impl Language for Query {
 }
 
 async fn read(request: Request<'_>, wanted: Wanted) -> Result<Vec<(Labels, Found)>, QueryError> {
-    let Request { engine, source, view, held, lifetime, .. } = request;
+    let Request {
+        engine,
+        source,
+        view,
+        held,
+        lifetime,
+        ..
+    } = request;
     series::read(source, view, &wanted, &Reading::new(engine, held, lifetime)).await
 }
 
-/// Returns the first millisecond to read. `target_info` uses the first sample of each slot, so whole slots are read.
+/// Returns the first millisecond to read. `target_info` uses the first sample of each slot, so
+/// whole slots are read.
 fn first_ms(selection: &Selection) -> i64 {
-    let mut names = selection.matchers.iter().filter(|matcher| matcher.name == METRIC_NAME);
+    let mut names = selection
+        .matchers
+        .iter()
+        .filter(|matcher| matcher.name == METRIC_NAME);
     let info = names.all(|matcher| matcher.matches(TARGET_INFO));
-    if info { selection.min_ms.div_euclid(INFO_EVERY).saturating_mul(INFO_EVERY) } else { selection.min_ms }
+    if info {
+        selection
+            .min_ms
+            .div_euclid(INFO_EVERY)
+            .saturating_mul(INFO_EVERY)
+    } else {
+        selection.min_ms
+    }
 }

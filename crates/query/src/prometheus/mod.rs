@@ -1,4 +1,5 @@
-//! Metrics as Prometheus' [`series`]: PromQL as a [`language`], and the other endpoints of Prometheus' [`api`].
+//! Metrics as Prometheus' [`series`]: PromQL as a [`language`], and the other endpoints of
+//! Prometheus' [`api`].
 
 pub(crate) mod api;
 pub(crate) mod delete;

@@ -21,13 +21,14 @@ pub(crate) struct Folded {
     pub(crate) folds: Vec<Fold>,
     /// Whether the folds are small enough to finish without another thread.
     pub(crate) few: bool,
-    /// Whether the steps are independent of each other. False for deltas and heartbeats, whose values depend on the
-    /// range that was read.
+    /// Whether the steps are independent of each other. False for deltas and heartbeats, whose
+    /// values depend on the range that was read.
     pub(crate) divisible: bool,
 }
 
 impl Engine {
-    /// Reads and folds one slice of the series. With `apart`, it stops if the steps turn out not to be independent.
+    /// Reads and folds one slice of the series. With `apart`, it stops if the steps turn out not to
+    /// be independent.
     pub(crate) async fn folded(
         &self,
         evaluation: &Evaluation,
@@ -38,28 +39,43 @@ impl Engine {
         let lifetime = job.lifetime;
         let held = Held::new(lifetime);
         let divisible = AtomicBool::new(true);
-        let reading = evaluation.selections().iter().enumerate().map(|(number, selection)| {
-            let (held, divisible) = (&held, &divisible);
-            async move {
-                let Selected { series: found, divisible: may_divide } =
-                    self.select(job, selection, slice, held).await?;
-                if !may_divide {
-                    if apart {
-                        return Err(Stop::Whole);
+        let reading = evaluation
+            .selections()
+            .iter()
+            .enumerate()
+            .map(|(number, selection)| {
+                let (held, divisible) = (&held, &divisible);
+                async move {
+                    let Selected {
+                        series: found,
+                        divisible: may_divide,
+                    } = self.select(job, selection, slice, held).await?;
+                    if !may_divide {
+                        if apart {
+                            return Err(Stop::Whole);
+                        }
+                        divisible.store(false, Ordering::Relaxed);
                     }
-                    divisible.store(false, Ordering::Relaxed);
+                    let samples: usize = found.iter().map(|(_, found)| found.len()).sum();
+                    if samples.max(found.len().saturating_mul(steps(selection))) <= FEW {
+                        let fold = evaluation
+                            .fold(number)
+                            .map(|fold| fold_in(fold, found, held, lifetime));
+                        return Ok((fold.transpose()?, true));
+                    }
+                    Ok((
+                        on_threads(evaluation, number, found, self.tasks(), held, lifetime).await?,
+                        false,
+                    ))
                 }
-                let samples: usize = found.iter().map(|(_, found)| found.len()).sum();
-                if samples.max(found.len().saturating_mul(steps(selection))) <= FEW {
-                    let fold = evaluation.fold(number).map(|fold| fold_in(fold, found, held, lifetime));
-                    return Ok((fold.transpose()?, true));
-                }
-                Ok((on_threads(evaluation, number, found, self.tasks(), held, lifetime).await?, false))
-            }
-        });
+            });
         let (folds, few): (Vec<_>, Vec<bool>) = try_join_all(reading).await?.into_iter().unzip();
         let folds = folds.into_iter().flatten().collect();
-        Ok(Folded { folds, few: few.iter().all(|few| *few), divisible: divisible.into_inner() })
+        Ok(Folded {
+            folds,
+            few: few.iter().all(|few| *few),
+            divisible: divisible.into_inner(),
+        })
     }
 
     /// Reads one selection from all tenants.
@@ -70,15 +86,35 @@ impl Engine {
         slice: Slice,
         held: &Arc<Held>,
     ) -> Result<Selected, QueryError> {
-        let (mut all, lifetime) = (Selected { series: Vec::new(), divisible: true }, job.lifetime);
+        let (mut all, lifetime) = (
+            Selected {
+                series: Vec::new(),
+                divisible: true,
+            },
+            job.lifetime,
+        );
         for (source, view, ref selection) in job.by_tenant(selection) {
-            let own = job.query.read(Request { engine: self, source, view, selection, slice, held, lifetime }).await?;
+            let own = job
+                .query
+                .read(Request {
+                    engine: self,
+                    source,
+                    view,
+                    selection,
+                    slice,
+                    held,
+                    lifetime,
+                })
+                .await?;
             if job.views.len() == 1 {
                 return Ok(own);
             }
             all.divisible &= own.divisible;
-            all.series
-                .extend(own.series.into_iter().map(|(labels, found)| (with_tenant(&labels, &source.tenant), found)));
+            all.series.extend(
+                own.series
+                    .into_iter()
+                    .map(|(labels, found)| (with_tenant(&labels, &source.tenant), found)),
+            );
         }
         Ok(all)
     }
@@ -86,8 +122,13 @@ impl Engine {
 
 /// Returns the approximate number of steps at which a selection is evaluated.
 pub(crate) fn steps(selection: &Selection) -> usize {
-    let span = selection.max_ms.saturating_sub(selection.min_ms).saturating_sub(selection.range_ms);
-    usize::try_from(span.max(0) / selection.step_ms.max(1)).unwrap_or(usize::MAX).saturating_add(1)
+    let span = selection
+        .max_ms
+        .saturating_sub(selection.min_ms)
+        .saturating_sub(selection.range_ms);
+    usize::try_from(span.max(0) / selection.step_ms.max(1))
+        .unwrap_or(usize::MAX)
+        .saturating_add(1)
 }
 
 /// Folds the series that one selector selected, on several threads.
@@ -103,7 +144,9 @@ async fn on_threads(
     let mut folding = Vec::new();
     while !found.is_empty() {
         let share = found.split_off(found.len().saturating_sub(share));
-        let Some(fold) = evaluation.fold(number) else { return Ok(None) };
+        let Some(fold) = evaluation.fold(number) else {
+            return Ok(None);
+        };
         let (held, lifetime) = (held.clone(), lifetime.clone());
         folding.push(async move {
             let folded = seam::blocking(move || fold_in(fold, share, &held, &lifetime));
@@ -121,7 +164,12 @@ async fn on_threads(
 }
 
 /// Adds series to a fold.
-fn fold_in(mut fold: Fold, series: Vec<(Labels, Found)>, held: &Held, lifetime: &Lifetime) -> Result<Fold, QueryError> {
+fn fold_in(
+    mut fold: Fold,
+    series: Vec<(Labels, Found)>,
+    held: &Held,
+    lifetime: &Lifetime,
+) -> Result<Fold, QueryError> {
     for (labels, found) in series {
         lifetime.check()?;
         let weight = found.weight();

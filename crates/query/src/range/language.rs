@@ -18,8 +18,8 @@ use crate::{Engine, QueryError};
 /// Parses the text that another querier sent. [`Engine::with_language`] registers it.
 pub(crate) type Parse = fn(&str) -> Result<Box<dyn Language>, ParseError>;
 
-/// A parsed query of some language. The language's name and the query's text are its key in the results cache, and its
-/// form on the wire.
+/// A parsed query of some language. The language's name and the query's text are its key in the
+/// results cache, and its form on the wire.
 pub(crate) trait Language: Compile + Send + Sync {
     /// Returns the name under which the language's parser is registered.
     fn name(&self) -> &'static str;
@@ -27,7 +27,8 @@ pub(crate) trait Language: Compile + Send + Sync {
     /// Returns the signal that the query reads.
     fn signal(&self) -> Signal;
 
-    /// Reads the series of one selection and one tenant. It adds them to [`Request::held`], and checks the limits.
+    /// Reads the series of one selection and one tenant. It adds them to [`Request::held`], and
+    /// checks the limits.
     fn read<'a>(&'a self, request: Request<'a>) -> BoxFuture<'a, Result<Selected, QueryError>>;
 
     /// Estimates the work cheaply from a view that contains a single block.
@@ -38,12 +39,14 @@ pub(crate) trait Language: Compile + Send + Sync {
         Margins::default()
     }
 
-    /// Returns whether a slice of the series is less work than all of them. If not, a query is shared only by time.
+    /// Returns whether a slice of the series is less work than all of them. If not, a query is
+    /// shared only by time.
     fn reads_slices(&self) -> bool {
         true
     }
 
-    /// Returns a hash of the settings that affect results. Queriers share a query only if their hashes are equal.
+    /// Returns a hash of the settings that affect results. Queriers share a query only if their
+    /// hashes are equal.
     fn settings(&self, _: &Engine) -> u64 {
         0
     }
@@ -65,7 +68,8 @@ pub(crate) struct Request<'a> {
 /// The series that were read.
 pub(crate) struct Selected {
     pub series: Vec<(Labels, Found)>,
-    /// False if their samples depend on the time range that was read. The steps are then neither cached nor cut.
+    /// False if their samples depend on the time range that was read. The steps are then neither
+    /// cached nor cut.
     pub divisible: bool,
 }
 

@@ -1,7 +1,7 @@
 //! A slice is the subset of series that one of several queriers evaluates.
 //!
-//! Each series belongs to exactly one slice, wherever it is stored. So does each row: its series differ only in name
-//! and bound, and the hash ignores those labels.
+//! Each series belongs to exactly one slice, wherever it is stored. So does each row: its series
+//! differ only in name and bound, and the hash ignores those labels.
 
 use std::hash::{BuildHasher, Hash, Hasher};
 
@@ -20,7 +20,10 @@ pub(crate) struct Slice {
 
 impl Slice {
     /// The slice that contains all series.
-    pub(crate) const WHOLE: Slice = Slice { number: 0, count: 1 };
+    pub(crate) const WHOLE: Slice = Slice {
+        number: 0,
+        count: 1,
+    };
 
     /// Returns `None` if `number` is out of range.
     pub(crate) fn new(number: u32, count: u32) -> Option<Self> {
@@ -54,24 +57,43 @@ mod tests {
 
     #[test]
     fn a_series_belongs_to_one_slice() {
-        let slices: Vec<Slice> = (0..3).map(|number| Slice::new(number, 3).unwrap()).collect();
+        let slices: Vec<Slice> = (0..3)
+            .map(|number| Slice::new(number, 3).unwrap())
+            .collect();
         let mut counts = [0; 3];
         for pod in 0..3000 {
             let pod = format!("pod-{pod}");
-            let place_of = |pairs: &[(&str, &str)]| place(&Labels::new(pairs.iter().copied().chain([("pod", &*pod)])));
+            let place_of = |pairs: &[(&str, &str)]| {
+                place(&Labels::new(pairs.iter().copied().chain([("pod", &*pod)])))
+            };
             let row = place_of(&[("__name__", "duration")]);
-            for part in [&[("__name__", "duration_bucket"), ("le", "0.5")][..], &[("__name__", "a"), ("quantile", "1")]]
-            {
+            for part in [
+                &[("__name__", "duration_bucket"), ("le", "0.5")][..],
+                &[("__name__", "a"), ("quantile", "1")],
+            ] {
                 assert_eq!(place_of(part), row);
             }
             assert!(Slice::WHOLE.holds(row));
             let holds: Vec<usize> = (0..3).filter(|number| slices[*number].holds(row)).collect();
-            let [number] = holds[..] else { panic!("{holds:?}") };
+            let [number] = holds[..] else {
+                panic!("{holds:?}")
+            };
             counts[number] += 1;
         }
-        assert!(counts.iter().all(|count| (900..1100).contains(count)), "{counts:?}");
-        assert!(slices.iter().all(|slice| slice.holds(0) == (slice.number == 0)));
-        assert!(slices.iter().all(|slice| slice.holds(u64::MAX) == (slice.number == 2)));
+        assert!(
+            counts.iter().all(|count| (900..1100).contains(count)),
+            "{counts:?}"
+        );
+        assert!(
+            slices
+                .iter()
+                .all(|slice| slice.holds(0) == (slice.number == 0))
+        );
+        assert!(
+            slices
+                .iter()
+                .all(|slice| slice.holds(u64::MAX) == (slice.number == 2))
+        );
         assert_eq!(Slice::new(3, 3), None);
     }
 }

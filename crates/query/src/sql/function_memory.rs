@@ -25,12 +25,18 @@ pub(crate) struct Charge {
 impl Charge {
     /// Creates a handle that charges function results to this memory pool.
     pub(crate) fn new(pool: Arc<dyn MemoryPool>) -> Self {
-        Charge { pool, constant: Arc::default() }
+        Charge {
+            pool,
+            constant: Arc::default(),
+        }
     }
 
     /// Counts the bytes that a function with constant arguments is about to produce.
     pub(crate) fn constant(&self, function: &str, bytes: usize) -> Result<()> {
-        let total = self.constant.fetch_add(bytes, Ordering::Relaxed).saturating_add(bytes);
+        let total = self
+            .constant
+            .fetch_add(bytes, Ordering::Relaxed)
+            .saturating_add(bytes);
         if total > MOST_CONSTANT {
             return exec_err!(
                 "{function} and other functions make more than {MOST_CONSTANT} bytes of constants: \
@@ -42,22 +48,37 @@ impl Charge {
 
     /// Wraps a value, so that its memory is charged until it is dropped.
     pub(crate) fn hold(&self, function: &str, value: ColumnarValue) -> Result<ColumnarValue> {
-        let ColumnarValue::Array(array) = value else { return Ok(value) };
+        let ColumnarValue::Array(array) = value else {
+            return Ok(value);
+        };
         let reservation = MemoryConsumer::new(function).register(&self.pool);
         reservation.try_grow(array.get_array_memory_size())?;
-        Ok(ColumnarValue::Array(make_array(held(array.to_data(), &Arc::new(reservation))?)))
+        Ok(ColumnarValue::Array(make_array(held(
+            array.to_data(),
+            &Arc::new(reservation),
+        )?)))
     }
 }
 
 fn held(data: ArrayData, reservation: &Arc<MemoryReservation>) -> Result<ArrayData> {
     let buffer = |buffer: &Buffer| {
-        let held = Held { buffer: buffer.clone(), _reservation: reservation.clone() };
+        let held = Held {
+            buffer: buffer.clone(),
+            _reservation: reservation.clone(),
+        };
         Buffer::from(Bytes::from_owner(held))
     };
     let buffers = data.buffers().iter().map(buffer).collect();
-    let children = data.child_data().iter().map(|child| held(child.clone(), reservation));
+    let children = data
+        .child_data()
+        .iter()
+        .map(|child| held(child.clone(), reservation));
     let children = children.collect::<Result<_>>()?;
-    Ok(data.into_builder().buffers(buffers).child_data(children).build()?)
+    Ok(data
+        .into_builder()
+        .buffers(buffers)
+        .child_data(children)
+        .build()?)
 }
 
 /// A buffer that gives its memory back to the query's count when it is dropped.

@@ -9,7 +9,8 @@ use arrow_schema::{DataType, Field, FieldRef};
 use bonghwa_block::{Variant, tokens};
 use datafusion::common::{Result, exec_err};
 use datafusion::logical_expr::{
-    ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, TypeSignature, Volatility,
+    ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
+    TypeSignature, Volatility,
 };
 use serde_json::value::RawValue;
 
@@ -17,23 +18,35 @@ use crate::sql::types::mixed_types;
 
 /// `json_value(object, key)`: the key's value as text, or null.
 pub(crate) fn json_value() -> Arc<ScalarUDF> {
-    static FUNCTION: LazyLock<Arc<ScalarUDF>> =
-        LazyLock::new(|| Arc::new(ScalarUDF::from(TextFunction { kind: Kind::JsonValue, signature: two_texts() })));
+    static FUNCTION: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
+        Arc::new(ScalarUDF::from(TextFunction {
+            kind: Kind::JsonValue,
+            signature: two_texts(),
+        }))
+    });
     FUNCTION.clone()
 }
 
 /// Like `json_value`, but returns a variant. Used for `attributes['key']` over a subquery.
 pub(crate) fn json_variant() -> Arc<ScalarUDF> {
-    static FUNCTION: LazyLock<Arc<ScalarUDF>> =
-        LazyLock::new(|| Arc::new(ScalarUDF::from(TextFunction { kind: Kind::JsonVariant, signature: two_texts() })));
+    static FUNCTION: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
+        Arc::new(ScalarUDF::from(TextFunction {
+            kind: Kind::JsonVariant,
+            signature: two_texts(),
+        }))
+    });
     FUNCTION.clone()
 }
 
-/// `has_token(text, words)`: whether each word occurs in the text as a whole word: a run of letters, digits and `_`. It
-/// is case-sensitive.
+/// `has_token(text, words)`: whether each word occurs in the text as a whole word: a run of
+/// letters, digits and `_`. It is case-sensitive.
 pub(crate) fn has_token() -> Arc<ScalarUDF> {
-    static FUNCTION: LazyLock<Arc<ScalarUDF>> =
-        LazyLock::new(|| Arc::new(ScalarUDF::from(TextFunction { kind: Kind::HasToken, signature: two_texts() })));
+    static FUNCTION: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
+        Arc::new(ScalarUDF::from(TextFunction {
+            kind: Kind::HasToken,
+            signature: two_texts(),
+        }))
+    });
     FUNCTION.clone()
 }
 
@@ -46,7 +59,10 @@ pub(crate) const HAS_TOKEN: &str = "has_token";
 
 fn two_texts() -> Signature {
     Signature::one_of(
-        vec![TypeSignature::Exact(vec![DataType::Utf8, DataType::Utf8]), TypeSignature::String(2)],
+        vec![
+            TypeSignature::Exact(vec![DataType::Utf8, DataType::Utf8]),
+            TypeSignature::String(2),
+        ],
         Volatility::Immutable,
     )
 }
@@ -87,7 +103,9 @@ impl ScalarUDFImpl for TextFunction {
 
     fn return_field_from_args(&self, _: ReturnFieldArgs) -> Result<FieldRef> {
         Ok(Arc::new(match self.kind {
-            Kind::JsonValue | Kind::JsonVariant => mixed_types::marked(Field::new(self.name(), DataType::Utf8, true)),
+            Kind::JsonValue | Kind::JsonVariant => {
+                mixed_types::marked(Field::new(self.name(), DataType::Utf8, true))
+            }
             Kind::HasToken => Field::new(HAS_TOKEN, DataType::Boolean, true),
         }))
     }
@@ -98,18 +116,27 @@ impl ScalarUDFImpl for TextFunction {
         };
         let text = as_text(&text.to_array(args.number_rows)?)?;
         let second = as_text(&second.to_array(args.number_rows)?)?;
-        let pairs = text.as_string::<i32>().iter().zip(second.as_string::<i32>().iter());
+        let pairs = text
+            .as_string::<i32>()
+            .iter()
+            .zip(second.as_string::<i32>().iter());
         let pairs = pairs.map(|(text, second)| text.zip(second));
         let result: ArrayRef = match self.kind {
-            Kind::JsonValue => {
-                Arc::new(pairs.map(|p| p.and_then(|(t, key)| value_of(t, key))).collect::<StringArray>())
-            }
-            Kind::JsonVariant => {
-                Arc::new(pairs.map(|p| p.and_then(|(t, key)| variant_of(t, key))).collect::<StringArray>())
-            }
-            Kind::HasToken => {
-                Arc::new(pairs.map(|p| p.map(|(t, words)| has_words(t, words))).collect::<BooleanArray>())
-            }
+            Kind::JsonValue => Arc::new(
+                pairs
+                    .map(|p| p.and_then(|(t, key)| value_of(t, key)))
+                    .collect::<StringArray>(),
+            ),
+            Kind::JsonVariant => Arc::new(
+                pairs
+                    .map(|p| p.and_then(|(t, key)| variant_of(t, key)))
+                    .collect::<StringArray>(),
+            ),
+            Kind::HasToken => Arc::new(
+                pairs
+                    .map(|p| p.map(|(t, words)| has_words(t, words)))
+                    .collect::<BooleanArray>(),
+            ),
         };
         Ok(ColumnarValue::Array(result))
     }
@@ -133,7 +160,10 @@ fn value_of(object: &str, key: &str) -> Option<String> {
 
 fn variant_of(object: &str, key: &str) -> Option<String> {
     let (raw, mut cell) = (json_of(object, key)?, Vec::new());
-    let number = raw.parse().map(Variant::Int).or_else(|_| raw.parse().map(Variant::Double));
+    let number = raw
+        .parse()
+        .map(Variant::Int)
+        .or_else(|_| raw.parse().map(Variant::Double));
     match number.or_else(|_| raw.parse().map(Variant::Bool)) {
         Ok(value) => value.encode(&mut cell),
         Err(_) => Variant::Text(&text_of(raw)?).encode(&mut cell),

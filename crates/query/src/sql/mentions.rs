@@ -6,7 +6,8 @@ use std::ops::ControlFlow;
 use bonghwa_block::AttributeScope;
 use bonghwa_model::Signal;
 use datafusion::sql::sqlparser::ast::{
-    self, AccessExpr, Expr, Ident, ObjectName, Query, Subscript, TableFactor, Value, ValueWithSpan, Visit, Visitor,
+    self, AccessExpr, Expr, Ident, ObjectName, Query, Subscript, TableFactor, Value, ValueWithSpan,
+    Visit, Visitor,
 };
 
 use crate::sql::names;
@@ -54,7 +55,11 @@ impl Mentions {
 
     fn mention(&mut self, qualifier: Option<&Ident>, scope: AttributeScope, key: &str) {
         let qualifier = qualifier.map(names::normalized);
-        self.attributes.insert(Mention { qualifier, scope, key: key.to_owned() });
+        self.attributes.insert(Mention {
+            qualifier,
+            scope,
+            key: key.to_owned(),
+        });
     }
 
     fn quoted(&mut self, qualifier: Option<&Ident>, ident: &Ident) {
@@ -73,7 +78,9 @@ impl Mentions {
             match access {
                 AccessExpr::Dot(Expr::Identifier(ident)) => path.push(ident),
                 AccessExpr::Subscript(Subscript::Index { index }) => {
-                    let (Some(column), Some(key)) = (path.last(), text(index)) else { return };
+                    let (Some(column), Some(key)) = (path.last(), text(index)) else {
+                        return;
+                    };
                     if let Some(scope) = names::scope_of(&names::normalized(column)) {
                         let qualifier = path.len().checked_sub(2).map(|i| path[i]);
                         self.mention(qualifier, scope, key);
@@ -90,13 +97,19 @@ impl Mentions {
 pub(crate) fn attribute(expr: &Expr) -> Option<String> {
     let mut mentions = Mentions::default();
     let _ = mentions.pre_visit_expr(expr);
-    mentions.attributes.first().map(|mention| names::attribute(mention.scope, &mention.key))
+    mentions
+        .attributes
+        .first()
+        .map(|mention| names::attribute(mention.scope, &mention.key))
 }
 
 /// Returns the text of a string literal.
 pub(crate) fn text(expr: &Expr) -> Option<&str> {
     match expr {
-        Expr::Value(ValueWithSpan { value: Value::SingleQuotedString(text), .. }) => Some(text),
+        Expr::Value(ValueWithSpan {
+            value: Value::SingleQuotedString(text),
+            ..
+        }) => Some(text),
         _ => None,
     }
 }
@@ -106,7 +119,8 @@ impl Visitor for Mentions {
 
     fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<()> {
         let ctes = query.with.iter().flat_map(|with| &with.cte_tables);
-        self.ctes.extend(ctes.map(|cte| names::normalized(&cte.alias.name)));
+        self.ctes
+            .extend(ctes.map(|cte| names::normalized(&cte.alias.name)));
         ControlFlow::Continue(())
     }
 
@@ -121,7 +135,10 @@ impl Visitor for Mentions {
         {
             let own = name.0.last().and_then(|part| part.as_ident());
             if let Some(called) = alias.as_ref().map(|alias| &alias.name).or(own) {
-                self.aliases.entry(names::normalized(called)).or_default().insert(signal);
+                self.aliases
+                    .entry(names::normalized(called))
+                    .or_default()
+                    .insert(signal);
             }
         }
         ControlFlow::Continue(())
@@ -154,7 +171,10 @@ mod tests {
     }
 
     fn keys(mentions: &Mentions, signal: Signal) -> Vec<String> {
-        mentions.attributes(signal).map(|m| names::attribute(m.scope, &m.key)).collect()
+        mentions
+            .attributes(signal)
+            .map(|m| names::attribute(m.scope, &m.key))
+            .collect()
     }
 
     #[test]
@@ -164,7 +184,10 @@ mod tests {
              WHERE attributes['c'] = 'x' AND EXISTS (SELECT 1 FROM traces t WHERE t.attributes['t'] = l.\"q.2\") \
              GROUP BY Attributes['g'] ORDER BY count(attributes['o'])",
         );
-        assert_eq!(found.signals, BTreeSet::from([Signal::Logs, Signal::Traces]));
+        assert_eq!(
+            found.signals,
+            BTreeSet::from([Signal::Logs, Signal::Traces])
+        );
         assert_eq!(
             keys(&found, Signal::Logs),
             [
@@ -183,10 +206,16 @@ mod tests {
 
     #[test]
     fn described_tables_are_tables() {
-        for query in
-            ["DESCRIBE logs", "EXPLAIN SELECT * FROM logs", "SELECT * FROM datafusion.public.logs", "TABLE logs"]
-        {
-            assert!(query == "TABLE logs" || mentions(query).signals.contains(&Signal::Logs), "{query}");
+        for query in [
+            "DESCRIBE logs",
+            "EXPLAIN SELECT * FROM logs",
+            "SELECT * FROM datafusion.public.logs",
+            "TABLE logs",
+        ] {
+            assert!(
+                query == "TABLE logs" || mentions(query).signals.contains(&Signal::Logs),
+                "{query}"
+            );
         }
     }
 }

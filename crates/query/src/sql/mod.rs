@@ -1,5 +1,5 @@
-//! SQL, through DataFusion. [`execute`] takes a parsed [`statement`], finds the attributes that it [`mentions`], and
-//! gives it a [`table`] for each signal.
+//! SQL, through DataFusion. [`execute`] takes a parsed [`statement`], finds the attributes that it
+//! [`mentions`], and gives it a [`table`] for each signal.
 
 pub(crate) mod bounded_functions;
 pub(crate) mod execute;

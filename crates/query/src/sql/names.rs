@@ -14,19 +14,30 @@ pub(crate) fn table(signal: Signal) -> &'static str {
 }
 
 /// Every name of a table, with its signal.
-pub(crate) const TABLES: [(&str, Signal); 4] =
-    [("logs", Signal::Logs), ("metrics", Signal::Metrics), ("spans", Signal::Traces), ("traces", Signal::Traces)];
+pub(crate) const TABLES: [(&str, Signal); 4] = [
+    ("logs", Signal::Logs),
+    ("metrics", Signal::Metrics),
+    ("spans", Signal::Traces),
+    ("traces", Signal::Traces),
+];
 
 /// Returns the signal for a table name, or `None` for any other name.
 pub(crate) fn signal_of(name: &ObjectName) -> Option<Signal> {
     let last = name.0.last()?.as_ident()?;
     let name = normalized(last);
-    TABLES.iter().find(|(table, _)| *table == name).map(|(_, signal)| *signal)
+    TABLES
+        .iter()
+        .find(|(table, _)| *table == name)
+        .map(|(_, signal)| *signal)
 }
 
 /// Returns an identifier as the planner compares it: unquoted ones are case-insensitive.
 pub(crate) fn normalized(ident: &Ident) -> String {
-    if ident.quote_style.is_some() { ident.value.clone() } else { ident.value.to_ascii_lowercase() }
+    if ident.quote_style.is_some() {
+        ident.value.clone()
+    } else {
+        ident.value.to_ascii_lowercase()
+    }
 }
 
 /// Returns the attribute scope that a subscript on this column reads.
@@ -38,8 +49,8 @@ pub(crate) fn scope_of(column: &str) -> Option<AttributeScope> {
     }
 }
 
-/// Returns the column name of an attribute. It follows the query's spelling, so the result has the header that the user
-/// expects.
+/// Returns the column name of an attribute. It follows the query's spelling, so the result has the
+/// header that the user expects.
 pub(crate) fn attribute(scope: AttributeScope, key: &str) -> String {
     match scope {
         AttributeScope::Any => key.to_owned(),

@@ -7,13 +7,18 @@ use std::ops::ControlFlow;
 use bonghwa_model::Signal;
 use datafusion::sql::sqlparser::ast::{
     self, ExcludeSelectItem, Ident, JoinConstraint, JoinOperator, ObjectName, Select, SelectItem,
-    SelectItemQualifiedWildcardKind, TableFactor, TableWithJoins, VisitMut, VisitorMut, WildcardAdditionalOptions,
+    SelectItemQualifiedWildcardKind, TableFactor, TableWithJoins, VisitMut, VisitorMut,
+    WildcardAdditionalOptions,
 };
 
 use crate::sql::names;
 
 /// Rewrites every star over our tables so that it leaves out the added columns.
-pub(crate) fn hide(statement: &mut ast::Statement, added: &BTreeMap<Signal, Vec<String>>, ctes: &BTreeSet<String>) {
+pub(crate) fn hide(
+    statement: &mut ast::Statement,
+    added: &BTreeMap<Signal, Vec<String>>,
+    ctes: &BTreeSet<String>,
+) {
     let _ = statement.visit(&mut Hide { added, ctes });
 }
 
@@ -40,7 +45,10 @@ impl VisitorMut for Hide<'_> {
             return ControlFlow::Continue(());
         }
         let items = std::mem::take(&mut select.projection);
-        select.projection = items.into_iter().flat_map(|item| rewrite(item, &from)).collect();
+        select.projection = items
+            .into_iter()
+            .flat_map(|item| rewrite(item, &from))
+            .collect();
         ControlFlow::Continue(())
     }
 }
@@ -62,29 +70,53 @@ impl<'a> Hide<'a> {
             self.relation(&join.relation, from);
             from.one_sided |= is_one_sided(&join.join_operator);
             let constraint = constraint(&join.join_operator);
-            from.merged |= matches!(constraint, Some(JoinConstraint::Using(_) | JoinConstraint::Natural));
+            from.merged |= matches!(
+                constraint,
+                Some(JoinConstraint::Using(_) | JoinConstraint::Natural)
+            );
         }
     }
 
     fn relation(&self, factor: &TableFactor, from: &mut From<'a>) {
         let relation = match factor {
-            TableFactor::NestedJoin { table_with_joins, alias: None } => return self.tables(table_with_joins, from),
-            TableFactor::Table { name, alias, args: None, .. } => {
+            TableFactor::NestedJoin {
+                table_with_joins,
+                alias: None,
+            } => return self.tables(table_with_joins, from),
+            TableFactor::Table {
+                name,
+                alias,
+                args: None,
+                ..
+            } => {
                 let own = name.0.last().and_then(|part| part.as_ident());
                 let shadowed = own.is_some_and(|own| self.ctes.contains(&names::normalized(own)));
                 let signal = names::signal_of(name).filter(|_| !shadowed);
-                let hidden = signal.and_then(|s| self.added.get(&s)).map_or(&[][..], Vec::as_slice);
+                let hidden = signal
+                    .and_then(|s| self.added.get(&s))
+                    .map_or(&[][..], Vec::as_slice);
                 let called = alias.as_ref().map(|alias| &alias.name).or(own).cloned();
-                Relation { qualifier: called.map(|ident| ObjectName::from(vec![ident])), hidden }
+                Relation {
+                    qualifier: called.map(|ident| ObjectName::from(vec![ident])),
+                    hidden,
+                }
             }
             TableFactor::Derived { alias, .. }
             | TableFactor::Function { alias, .. }
             | TableFactor::UNNEST { alias, .. }
             | TableFactor::NestedJoin { alias, .. } => {
-                let qualifier = alias.as_ref().map(|alias| ObjectName::from(vec![alias.name.clone()]));
-                Relation { qualifier, hidden: &[] }
+                let qualifier = alias
+                    .as_ref()
+                    .map(|alias| ObjectName::from(vec![alias.name.clone()]));
+                Relation {
+                    qualifier,
+                    hidden: &[],
+                }
             }
-            _ => Relation { qualifier: None, hidden: &[] },
+            _ => Relation {
+                qualifier: None,
+                hidden: &[],
+            },
         };
         from.relations.push(relation);
     }
@@ -92,13 +124,18 @@ impl<'a> Hide<'a> {
 
 fn is_one_sided(operator: &JoinOperator) -> bool {
     use JoinOperator::*;
-    matches!(operator, Semi(_) | LeftSemi(_) | RightSemi(_) | Anti(_) | LeftAnti(_) | RightAnti(_))
+    matches!(
+        operator,
+        Semi(_) | LeftSemi(_) | RightSemi(_) | Anti(_) | LeftAnti(_) | RightAnti(_)
+    )
 }
 
 fn constraint(operator: &JoinOperator) -> Option<&JoinConstraint> {
     use JoinOperator::*;
     match operator {
-        Join(c) | Inner(c) | Left(c) | LeftOuter(c) | Right(c) | RightOuter(c) | FullOuter(c) => Some(c),
+        Join(c) | Inner(c) | Left(c) | LeftOuter(c) | Right(c) | RightOuter(c) | FullOuter(c) => {
+            Some(c)
+        }
         _ => None,
     }
 }
@@ -106,19 +143,38 @@ fn constraint(operator: &JoinOperator) -> Option<&JoinConstraint> {
 fn rewrite(item: SelectItem, from: &From<'_>) -> Vec<SelectItem> {
     match item {
         SelectItem::Wildcard(options) => star(options, from),
-        SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(name), mut options) => {
-            let last = |name: &ObjectName| name.0.last().and_then(|part| part.as_ident()).map(names::normalized);
-            if let Some(relation) = from.relations.iter().find(|r| r.qualifier.as_ref().and_then(last) == last(&name)) {
+        SelectItem::QualifiedWildcard(
+            SelectItemQualifiedWildcardKind::ObjectName(name),
+            mut options,
+        ) => {
+            let last = |name: &ObjectName| {
+                name.0
+                    .last()
+                    .and_then(|part| part.as_ident())
+                    .map(names::normalized)
+            };
+            if let Some(relation) = from
+                .relations
+                .iter()
+                .find(|r| r.qualifier.as_ref().and_then(last) == last(&name))
+            {
                 exclude(&mut options, relation.hidden);
             }
-            vec![SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(name), options)]
+            vec![SelectItem::QualifiedWildcard(
+                SelectItemQualifiedWildcardKind::ObjectName(name),
+                options,
+            )]
         }
         other => vec![other],
     }
 }
 
 fn star(mut options: WildcardAdditionalOptions, from: &From<'_>) -> Vec<SelectItem> {
-    let From { relations, merged, one_sided } = from;
+    let From {
+        relations,
+        merged,
+        one_sided,
+    } = from;
     let all: Vec<String> = relations.iter().flat_map(|r| r.hidden).cloned().collect();
     let distinct: BTreeSet<&String> = all.iter().collect();
     let plain = relations.len() == 1
@@ -126,14 +182,18 @@ fn star(mut options: WildcardAdditionalOptions, from: &From<'_>) -> Vec<SelectIt
         || relations.iter().any(|r| r.qualifier.is_none())
         || (*merged && distinct.len() == all.len())
         || options
-            != WildcardAdditionalOptions { wildcard_token: options.wildcard_token.clone(), ..Default::default() };
+            != WildcardAdditionalOptions {
+                wildcard_token: options.wildcard_token.clone(),
+                ..Default::default()
+            };
     if plain {
         // EXCLUDE names a column once, even where two tables have it.
         let names: Vec<String> = distinct.into_iter().cloned().collect();
         exclude(&mut options, &names);
         return vec![SelectItem::Wildcard(options)];
     }
-    // EXCLUDE accepts no qualified names. So if there are several tables, each gets its own `table.*`.
+    // EXCLUDE accepts no qualified names. So if there are several tables, each gets its own
+    // `table.*`.
     let each = relations.iter().filter_map(|relation| {
         let mut options = options.clone();
         exclude(&mut options, relation.hidden);
@@ -170,7 +230,10 @@ mod tests {
     fn hidden(query: &str) -> String {
         let mut parsed = statement::parse(query).unwrap();
         let inner = statement::inner_mut(&mut parsed).unwrap();
-        let added = BTreeMap::from([(Signal::Logs, vec!["a.b".to_owned()]), (Signal::Traces, vec!["a.b".to_owned()])]);
+        let added = BTreeMap::from([
+            (Signal::Logs, vec!["a.b".to_owned()]),
+            (Signal::Traces, vec!["a.b".to_owned()]),
+        ]);
         hide(inner, &added, &BTreeSet::from(["cte".to_owned()]));
         inner.to_string()
     }
@@ -178,16 +241,28 @@ mod tests {
     #[test]
     fn stars_leave_out_what_was_added() {
         for (query, expected) in [
-            ("SELECT * FROM logs", r#"SELECT * EXCLUDE ("a.b") FROM logs"#),
-            ("SELECT *, \"a.b\" FROM logs", r#"SELECT * EXCLUDE ("a.b"), "a.b" FROM logs"#),
+            (
+                "SELECT * FROM logs",
+                r#"SELECT * EXCLUDE ("a.b") FROM logs"#,
+            ),
+            (
+                "SELECT *, \"a.b\" FROM logs",
+                r#"SELECT * EXCLUDE ("a.b"), "a.b" FROM logs"#,
+            ),
             ("SELECT * FROM metrics", "SELECT * FROM metrics"),
             ("SELECT * FROM cte", "SELECT * FROM cte"),
-            ("SELECT l.* FROM logs AS l", r#"SELECT l.* EXCLUDE ("a.b") FROM logs AS l"#),
+            (
+                "SELECT l.* FROM logs AS l",
+                r#"SELECT l.* EXCLUDE ("a.b") FROM logs AS l"#,
+            ),
             (
                 "SELECT * FROM logs AS l JOIN spans AS s ON true",
                 r#"SELECT l.* EXCLUDE ("a.b"), s.* EXCLUDE ("a.b") FROM logs AS l JOIN spans AS s ON true"#,
             ),
-            ("SELECT * FROM (SELECT * FROM logs) AS t", r#"SELECT * FROM (SELECT * EXCLUDE ("a.b") FROM logs) AS t"#),
+            (
+                "SELECT * FROM (SELECT * FROM logs) AS t",
+                r#"SELECT * FROM (SELECT * EXCLUDE ("a.b") FROM logs) AS t"#,
+            ),
             ("SELECT count(*) FROM logs", "SELECT count(*) FROM logs"),
         ] {
             assert_eq!(hidden(query), expected, "{query}");

@@ -46,12 +46,15 @@ pub(crate) fn base(target_partitions: usize) -> SessionState {
     options.sql_parser.collect_spans = true;
     options.explain.show_schema = false;
     let scalar = SessionStateDefaults::default_scalar_functions();
-    let scalar = scalar.into_iter().filter_map(bounded_functions::allowed).chain([
-        functions::json_value(),
-        functions::json_variant(),
-        shown::as_text(),
-        functions::has_token(),
-    ]);
+    let scalar = scalar
+        .into_iter()
+        .filter_map(bounded_functions::allowed)
+        .chain([
+            functions::json_value(),
+            functions::json_variant(),
+            shown::as_text(),
+            functions::has_token(),
+        ]);
     let mut planners: Vec<Arc<dyn ExprPlanner>> = vec![Arc::new(AttributePlanner)];
     planners.extend(SessionStateDefaults::default_expr_planners());
     let table_functions = SessionStateDefaults::default_table_functions();
@@ -65,17 +68,30 @@ pub(crate) fn base(target_partitions: usize) -> SessionState {
         .with_higher_order_functions(SessionStateDefaults::default_higher_order_functions())
         .with_aggregate_functions(SessionStateDefaults::default_aggregate_functions())
         .with_window_functions(SessionStateDefaults::default_window_functions())
-        .with_table_functions(table_functions.into_iter().map(|f| (f.name().to_owned(), f)).collect());
+        .with_table_functions(
+            table_functions
+                .into_iter()
+                .map(|f| (f.name().to_owned(), f))
+                .collect(),
+        );
     *builder.analyzer() = Some(analyzer);
     builder.build()
 }
 
-/// Returns the runtime of one query, with limited memory and no disk access. Even a plan from another node cannot read
-/// or write files.
-pub(crate) fn runtime(memory_bytes: usize, lease: &Arc<Lease>) -> Result<Arc<RuntimeEnv>, DataFusionError> {
+/// Returns the runtime of one query, with limited memory and no disk access. Even a plan from
+/// another node cannot read or write files.
+pub(crate) fn runtime(
+    memory_bytes: usize,
+    lease: &Arc<Lease>,
+) -> Result<Arc<RuntimeEnv>, DataFusionError> {
     let runtime = RuntimeEnvBuilder::new()
-        .with_memory_pool(Arc::new(TrackConsumersPool::new(OfQuery::new(memory_bytes, lease), TOP_CONSUMERS)))
-        .with_disk_manager_builder(DiskManagerBuilder::default().with_mode(DiskManagerMode::Disabled))
+        .with_memory_pool(Arc::new(TrackConsumersPool::new(
+            OfQuery::new(memory_bytes, lease),
+            TOP_CONSUMERS,
+        )))
+        .with_disk_manager_builder(
+            DiskManagerBuilder::default().with_mode(DiskManagerMode::Disabled),
+        )
         .build_arc()?;
     runtime.deregister_object_store(ObjectStoreUrl::local_filesystem().as_ref())?;
     Ok(runtime)
@@ -89,18 +105,26 @@ pub(crate) fn of_query(
     now: i64,
 ) -> SessionStateBuilder {
     let catalogs = MemoryCatalogProviderList::new();
-    catalogs.register_catalog(CATALOG.to_owned(), Arc::new(schema) as Arc<dyn CatalogProvider>);
+    catalogs.register_catalog(
+        CATALOG.to_owned(),
+        Arc::new(schema) as Arc<dyn CatalogProvider>,
+    );
     let mut props = ExecutionProps::new();
     let now = timestamp_ns_to_datetime(now);
     props.query_execution_start_time = now.map(|now| now.and_utc());
     SessionStateBuilder::new_from_existing(base.clone())
-        .with_config(base.config().clone().with_option_extension(Charge::new(runtime.memory_pool.clone())))
+        .with_config(
+            base.config()
+                .clone()
+                .with_option_extension(Charge::new(runtime.memory_pool.clone())),
+        )
         .with_runtime_env(runtime.clone())
         .with_catalog_list(Arc::new(catalogs))
         .with_execution_props(props)
 }
 
-/// Returns the session of a task from another querier. `config` holds the settings sent with the task.
+/// Returns the session of a task from another querier. `config` holds the settings sent with the
+/// task.
 pub(crate) fn of_task(
     base: &SessionState,
     mut config: SessionConfig,

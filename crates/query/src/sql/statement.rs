@@ -9,8 +9,8 @@ use crate::QueryError;
 
 /// The longest text that is read as a query.
 pub const MAX_QUERY_BYTES: usize = 256 * 1024;
-/// The maximum number of operators and keywords in a query. Each may deepen the plan, which is walked, compared and
-/// freed recursively. The limit prevents a stack overflow.
+/// The maximum number of operators and keywords in a query. Each may deepen the plan, which is
+/// walked, compared and freed recursively. The limit prevents a stack overflow.
 const MAX_NESTING_TOKENS: usize = 2_000;
 
 /// Checks that a text is one statement of SQL that only reads. Names are not checked.
@@ -22,7 +22,9 @@ pub fn check_sql(query: &str) -> Result<(), QueryError> {
 pub(crate) fn parse(query: &str) -> Result<Statement, QueryError> {
     if query.len() > MAX_QUERY_BYTES {
         let (length, most) = (query.len(), MAX_QUERY_BYTES);
-        return Err(QueryError::Invalid(format!("the query is {length} bytes long: at most {most} are read")));
+        return Err(QueryError::Invalid(format!(
+            "the query is {length} bytes long: at most {most} are read"
+        )));
     }
     limit_nesting(query)?;
     let dialect = GenericDialect {};
@@ -32,11 +34,14 @@ pub(crate) fn parse(query: &str) -> Result<Statement, QueryError> {
         Err(error) => return Err(no_sql(&error, query)),
     };
     match (statements.pop_front(), statements.len()) {
-        (None, _) => Err(QueryError::Invalid("the query is empty: send a SELECT".into())),
+        (None, _) => Err(QueryError::Invalid(
+            "the query is empty: send a SELECT".into(),
+        )),
         (Some(statement), 0) => only_reads(&statement).map(|()| statement),
-        (Some(_), more) => {
-            Err(QueryError::Refused(format!("the query holds {} statements: send one at a time", more + 1)))
-        }
+        (Some(_), more) => Err(QueryError::Refused(format!(
+            "the query holds {} statements: send one at a time",
+            more + 1
+        ))),
     }
 }
 
@@ -55,10 +60,13 @@ fn limit_nesting(query: &str) -> Result<(), QueryError> {
         .map_err(|error| QueryError::Invalid(format!("the query is no SQL: {error}")))?;
     let nesting = tokens.iter().filter(|token| match token {
         Token::Word(word) => {
-            word.quote_style.is_none() && word.keyword != datafusion::sql::sqlparser::keywords::Keyword::NoKeyword
+            word.quote_style.is_none()
+                && word.keyword != datafusion::sql::sqlparser::keywords::Keyword::NoKeyword
         }
         Token::Number(..) | Token::SingleQuotedString(_) | Token::DoubleQuotedString(_) => false,
-        Token::Whitespace(_) | Token::Comma | Token::Period | Token::RParen | Token::RBracket => false,
+        Token::Whitespace(_) | Token::Comma | Token::Period | Token::RParen | Token::RBracket => {
+            false
+        }
         _ => true,
     });
     let found = nesting.count();
@@ -73,9 +81,15 @@ fn limit_nesting(query: &str) -> Result<(), QueryError> {
 
 fn no_sql(error: &datafusion::error::DataFusionError, query: &str) -> QueryError {
     let text = QueryError::planning(error, 0).to_string();
-    let first = query.split_whitespace().next().unwrap_or_default().to_uppercase();
+    let first = query
+        .split_whitespace()
+        .next()
+        .unwrap_or_default()
+        .to_uppercase();
     match first.as_str() {
-        "SELECT" | "WITH" | "EXPLAIN" | "SHOW" | "DESCRIBE" | "DESC" | "(" | "" => QueryError::Invalid(text),
+        "SELECT" | "WITH" | "EXPLAIN" | "SHOW" | "DESCRIBE" | "DESC" | "(" | "" => {
+            QueryError::Invalid(text)
+        }
         _ if REFUSED.contains(&first.as_str()) => refused(&first),
         _ => QueryError::Invalid(text),
     }
@@ -83,8 +97,9 @@ fn no_sql(error: &datafusion::error::DataFusionError, query: &str) -> QueryError
 
 /// Words that start statements which change something, in dialects that users may know.
 const REFUSED: [&str; 24] = [
-    "INSERT", "UPDATE", "DELETE", "MERGE", "COPY", "CREATE", "DROP", "ALTER", "TRUNCATE", "SET", "RESET", "GRANT",
-    "REVOKE", "ATTACH", "DETACH", "INSTALL", "LOAD", "PRAGMA", "VACUUM", "CALL", "EXECUTE", "PREPARE", "UNLOAD", "USE",
+    "INSERT", "UPDATE", "DELETE", "MERGE", "COPY", "CREATE", "DROP", "ALTER", "TRUNCATE", "SET",
+    "RESET", "GRANT", "REVOKE", "ATTACH", "DETACH", "INSTALL", "LOAD", "PRAGMA", "VACUUM", "CALL",
+    "EXECUTE", "PREPARE", "UNLOAD", "USE",
 ];
 
 fn refused(what: &str) -> QueryError {
@@ -98,7 +113,9 @@ fn only_reads(statement: &Statement) -> Result<(), QueryError> {
     match statement {
         Statement::Statement(inner) => reads(inner),
         Statement::Explain(explain) => match explain.statement.as_ref() {
-            Statement::Explain(_) => Err(QueryError::Refused("EXPLAIN of an EXPLAIN is refused: name a SELECT".into())),
+            Statement::Explain(_) => Err(QueryError::Refused(
+                "EXPLAIN of an EXPLAIN is refused: name a SELECT".into(),
+            )),
             inner => only_reads(inner),
         },
         Statement::CreateExternalTable(_) => Err(refused("CREATE EXTERNAL TABLE")),
@@ -137,7 +154,9 @@ fn set_reads(body: &SetExpr) -> Result<(), QueryError> {
         SetExpr::Select(select) if select.into.is_some() => Err(refused("SELECT INTO")),
         SetExpr::Select(_) | SetExpr::Values(_) | SetExpr::Table(_) => Ok(()),
         SetExpr::Query(query) => query_reads(query),
-        SetExpr::SetOperation { left, right, .. } => set_reads(left).and_then(|()| set_reads(right)),
+        SetExpr::SetOperation { left, right, .. } => {
+            set_reads(left).and_then(|()| set_reads(right))
+        }
         SetExpr::Insert(_) => Err(refused("INSERT")),
         SetExpr::Update(_) => Err(refused("UPDATE")),
         SetExpr::Delete(_) => Err(refused("DELETE")),
@@ -175,7 +194,10 @@ mod tests {
             ("COPY logs TO '/tmp/x.csv'", "COPY"),
             ("COPY (SELECT 1) TO '/tmp/x.csv' STORED AS CSV", "COPY"),
             ("CREATE TABLE x AS SELECT 1", "CREATE"),
-            ("CREATE EXTERNAL TABLE x STORED AS CSV LOCATION '/etc/passwd'", "CREATE EXTERNAL TABLE"),
+            (
+                "CREATE EXTERNAL TABLE x STORED AS CSV LOCATION '/etc/passwd'",
+                "CREATE EXTERNAL TABLE",
+            ),
             ("CREATE VIEW x AS SELECT 1", "CREATE"),
             ("DROP TABLE logs", "DROP"),
             ("SET datafusion.execution.batch_size = 1", "SET"),
@@ -192,17 +214,28 @@ mod tests {
             ("BEGIN", "BEGIN"),
         ] {
             match parse(query) {
-                Err(QueryError::Refused(text)) => assert!(text.starts_with(name), "{query}: {text}"),
-                other => assert!(matches!(other, Err(QueryError::Refused(_))), "{query}: {other:?}"),
+                Err(QueryError::Refused(text)) => {
+                    assert!(text.starts_with(name), "{query}: {text}")
+                }
+                other => assert!(
+                    matches!(other, Err(QueryError::Refused(_))),
+                    "{query}: {other:?}"
+                ),
             }
         }
-        assert!(matches!(parse("SELECT 1; SELECT 2"), Err(QueryError::Refused(_))));
+        assert!(matches!(
+            parse("SELECT 1; SELECT 2"),
+            Err(QueryError::Refused(_))
+        ));
         assert!(matches!(parse(""), Err(QueryError::Invalid(_))));
     }
 
     #[test]
     fn wrong_sql_has_a_place() {
-        let text = parse("SELECT body FRM logs WHERE x").err().map(|e| e.to_string()).unwrap_or_default();
+        let text = parse("SELECT body FRM logs WHERE x")
+            .err()
+            .map(|e| e.to_string())
+            .unwrap_or_default();
         assert!(text.contains("Line: 1"), "{text}");
         assert!(parse(&format!("SELECT {}1", "1+".repeat(5000))).is_err());
         assert!(parse(&format!("SELECT {}1{}", "(".repeat(400), ")".repeat(400))).is_err());

@@ -1,5 +1,5 @@
-//! The tables that one query sees: the base columns of a signal, and a column for each attribute that the query refers
-//! to.
+//! The tables that one query sees: the base columns of a signal, and a column for each attribute
+//! that the query refers to.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -41,12 +41,21 @@ pub(crate) struct Part {
 impl fmt::Debug for SignalTable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let views = self.parts.iter().map(|part| &part.view);
-        write!(f, "SignalTable({:?}, {} columns)", views.collect::<Vec<_>>(), self.columns.len())
+        write!(
+            f,
+            "SignalTable({:?}, {} columns)",
+            views.collect::<Vec<_>>(),
+            self.columns.len()
+        )
     }
 }
 
 /// Returns the attribute columns that a query adds to a signal's table, with their names.
-pub(crate) fn attribute_columns(mentions: &Mentions, signal: Signal, kinds: &AttributeKinds) -> Vec<TableColumn> {
+pub(crate) fn attribute_columns(
+    mentions: &Mentions,
+    signal: Signal,
+    kinds: &AttributeKinds,
+) -> Vec<TableColumn> {
     let mut columns = BTreeMap::new();
     for mention in mentions.attributes(signal) {
         let name = names::attribute(mention.scope, &mention.key);
@@ -59,11 +68,25 @@ pub(crate) fn attribute_columns(mentions: &Mentions, signal: Signal, kinds: &Att
             kinds => kinds.unwrap_or(0),
         };
         let (key, value_type) = (mention.key.as_str().into(), block::value_type(kinds));
-        let column = Column::Attribute { scope: mention.scope, key, value_type };
+        let column = Column::Attribute {
+            scope: mention.scope,
+            key,
+            value_type,
+        };
         // A number that is shown as text has no tokens.
-        let indexed = signal != Signal::Metrics && kinds & !(Kind::Str.bit() | Kind::Null.bit()) == 0;
-        let ambiguous = value_type != block::ValueType::String && (kinds & !Kind::Null.bit()).count_ones() > 1;
-        columns.insert(name.clone(), TableColumn { name, column, indexed, ambiguous });
+        let indexed =
+            signal != Signal::Metrics && kinds & !(Kind::Str.bit() | Kind::Null.bit()) == 0;
+        let ambiguous =
+            value_type != block::ValueType::String && (kinds & !Kind::Null.bit()).count_ones() > 1;
+        columns.insert(
+            name.clone(),
+            TableColumn {
+                name,
+                column,
+                indexed,
+                ambiguous,
+            },
+        );
     }
     columns.into_values().collect()
 }
@@ -71,11 +94,18 @@ pub(crate) fn attribute_columns(mentions: &Mentions, signal: Signal, kinds: &Att
 impl SignalTable {
     /// Creates a table over these rows, with the base columns and the given attribute columns.
     pub(crate) fn new(signal: Signal, parts: Vec<Part>, attributes: &[TableColumn]) -> Self {
-        let base = block::base_columns(signal).iter().map(|c| TableColumn::base(signal, c.name));
+        let base = block::base_columns(signal)
+            .iter()
+            .map(|c| TableColumn::base(signal, c.name));
         let columns: Vec<TableColumn> = base.chain(attributes.iter().cloned()).collect();
         let fields = columns.iter().map(|c| c.field(signal));
         let schema = Arc::new(Schema::new(fields.collect::<Vec<Field>>()));
-        SignalTable { signal, parts, columns, schema }
+        SignalTable {
+            signal,
+            parts,
+            columns,
+            schema,
+        }
     }
 
     /// Returns a copy of the table with more attribute columns.
@@ -89,7 +119,10 @@ impl SignalTable {
     }
 
     fn columns(&self) -> Columns<'_> {
-        Columns { signal: self.signal, columns: &self.columns }
+        Columns {
+            signal: self.signal,
+            columns: &self.columns,
+        }
     }
 }
 
@@ -103,11 +136,16 @@ impl TableProvider for SignalTable {
         TableType::Base
     }
 
-    fn supports_filters_pushdown(&self, filters: &[&Expr]) -> Result<Vec<TableProviderFilterPushDown>> {
+    fn supports_filters_pushdown(
+        &self,
+        filters: &[&Expr],
+    ) -> Result<Vec<TableProviderFilterPushDown>> {
         let columns = self.columns();
         let support = filters.iter().map(|filter| {
             // `types::narrow` reads all filters from the scan.
-            if self.ambiguous().next().is_none() && predicate::says_nothing(&predicate::of(filter, &columns)) {
+            if self.ambiguous().next().is_none()
+                && predicate::says_nothing(&predicate::of(filter, &columns))
+            {
                 TableProviderFilterPushDown::Unsupported
             } else {
                 TableProviderFilterPushDown::Inexact
@@ -125,7 +163,10 @@ impl TableProvider for SignalTable {
     ) -> Result<Arc<dyn ExecutionPlan>> {
         let predicate = predicate::of_filters(filters, &self.columns());
         let (columns, schema) = match projection {
-            Some(at) => (at.iter().map(|i| &self.columns[*i]).collect(), Arc::new(self.schema.project(at)?)),
+            Some(at) => (
+                at.iter().map(|i| &self.columns[*i]).collect(),
+                Arc::new(self.schema.project(at)?),
+            ),
             None => (self.columns.iter().collect::<Vec<_>>(), self.schema.clone()),
         };
         let columns: Vec<Column> = columns.into_iter().map(|c| c.column.clone()).collect();
@@ -155,8 +196,12 @@ pub(crate) struct Tables {
 impl Tables {
     /// Returns the tables of these signals under all their names.
     pub(crate) fn new(by_signal: &BTreeMap<Signal, Arc<SignalTable>>) -> Self {
-        let tables = names::TABLES.iter().filter_map(|(name, s)| by_signal.get(s).map(|table| (*name, table.clone())));
-        Tables { tables: tables.collect() }
+        let tables = names::TABLES
+            .iter()
+            .filter_map(|(name, s)| by_signal.get(s).map(|table| (*name, table.clone())));
+        Tables {
+            tables: tables.collect(),
+        }
     }
 }
 
@@ -164,11 +209,18 @@ impl Tables {
 impl SchemaProvider for Tables {
     fn table_names(&self) -> Vec<String> {
         // `traces` is an alias of `spans`, so it is not listed.
-        self.tables.keys().filter(|name| **name != "traces").map(|name| (*name).to_owned()).collect()
+        self.tables
+            .keys()
+            .filter(|name| **name != "traces")
+            .map(|name| (*name).to_owned())
+            .collect()
     }
 
     async fn table(&self, name: &str) -> Result<Option<Arc<dyn TableProvider>>, DataFusionError> {
-        Ok(self.tables.get(name).map(|table| table.clone() as Arc<dyn TableProvider>))
+        Ok(self
+            .tables
+            .get(name)
+            .map(|table| table.clone() as Arc<dyn TableProvider>))
     }
 
     fn table_exist(&self, name: &str) -> bool {
@@ -185,7 +237,10 @@ pub(crate) struct OneSchema {
 
 impl OneSchema {
     pub(crate) fn new(name: &'static str, tables: Tables) -> Self {
-        OneSchema { name, schema: Arc::new(tables) }
+        OneSchema {
+            name,
+            schema: Arc::new(tables),
+        }
     }
 }
 

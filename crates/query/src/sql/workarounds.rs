@@ -1,4 +1,5 @@
-//! Rewrites queries to avoid known bugs in DataFusion 55. Remove each rewrite once a release fixes its bug.
+//! Rewrites queries to avoid known bugs in DataFusion 55. Remove each rewrite once a release fixes
+//! its bug.
 
 use std::ops::ControlFlow;
 
@@ -8,12 +9,21 @@ use datafusion::logical_expr::expr::{Exists, InSubquery};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Subquery, lit};
-use datafusion::sql::sqlparser::ast::{self, OrderByKind, SelectItem, SetExpr, VisitMut, VisitorMut};
+use datafusion::sql::sqlparser::ast::{
+    self, OrderByKind, SelectItem, SetExpr, VisitMut, VisitorMut,
+};
 
 /// The aggregates whose result depends on their `ORDER BY`, beside those with `WITHIN GROUP`.
-const ORDERED: [&str; 5] = ["array_agg", "string_agg", "first_value", "last_value", "nth_value"];
+const ORDERED: [&str; 5] = [
+    "array_agg",
+    "string_agg",
+    "first_value",
+    "last_value",
+    "nth_value",
+];
 
-/// DataFusion rejects `SELECT max(a) - min(a) ... GROUP BY b ORDER BY 1`. Replacing the 1 with its expression works.
+/// DataFusion rejects `SELECT max(a) - min(a) ... GROUP BY b ORDER BY 1`. Replacing the 1 with its
+/// expression works.
 pub(crate) fn before_planning(statement: &mut ast::Statement) {
     struct Positions;
     impl VisitorMut for Positions {
@@ -23,10 +33,12 @@ pub(crate) fn before_planning(statement: &mut ast::Statement) {
             if let (SetExpr::Select(select), Some(order)) = (&*query.body, &mut query.order_by)
                 && let OrderByKind::Expressions(keys) = &mut order.kind
                 && matches!(&select.group_by, ast::GroupByExpr::Expressions(groups, _) if !groups.is_empty())
-                && select
-                    .projection
-                    .iter()
-                    .all(|item| matches!(item, SelectItem::UnnamedExpr(_) | SelectItem::ExprWithAlias { .. }))
+                && select.projection.iter().all(|item| {
+                    matches!(
+                        item,
+                        SelectItem::UnnamedExpr(_) | SelectItem::ExprWithAlias { .. }
+                    )
+                })
             {
                 for key in keys {
                     let item = key
@@ -35,8 +47,9 @@ pub(crate) fn before_planning(statement: &mut ast::Statement) {
                         .parse::<usize>()
                         .ok()
                         .and_then(|n| select.projection.get(n.checked_sub(1)?));
-                    if let Some(SelectItem::UnnamedExpr(expr @ (ast::Expr::BinaryOp { .. } | ast::Expr::Function(_)))) =
-                        item
+                    if let Some(SelectItem::UnnamedExpr(
+                        expr @ (ast::Expr::BinaryOp { .. } | ast::Expr::Function(_)),
+                    )) = item
                         && !mentions_alias(expr, select)
                     {
                         key.expr = expr.clone();
@@ -70,7 +83,9 @@ pub(crate) fn after_planning(plan: LogicalPlan) -> Result<LogicalPlan> {
             let names = NamePreserver::new(&node);
             node.map_expressions(|expr| {
                 let name = names.save(&expr);
-                Ok(expr.transform_up(without_needless_order)?.update_data(|expr| name.restore(expr)))
+                Ok(expr
+                    .transform_up(without_needless_order)?
+                    .update_data(|expr| name.restore(expr)))
             })
         }
         _ => Ok(Transformed::no(node)),
@@ -89,32 +104,56 @@ fn without_needless_order(mut expr: Expr) -> Result<Transformed<Expr>> {
     Ok(Transformed::yes(expr))
 }
 
-/// `IN (SELECT ...)` gives false where it should give NULL: apache/datafusion#25340, #25347, #25473, #25474.
-/// That matters under NOT. Only `column NOT IN (...)` without correlation is right as it is.
+/// `IN (SELECT ...)` gives false where it should give NULL: apache/datafusion#25340, #25347,
+/// #25473, #25474. That matters under NOT. Only `column NOT IN (...)` without correlation is right
+/// as it is.
 fn with_nulls(condition: Expr) -> Result<Transformed<Expr>> {
     let repair = |part: Expr| match &part {
-        Expr::InSubquery(InSubquery { expr, subquery, negated })
-            if !negated || matches!(**expr, Expr::Column(_)) && subquery.outer_ref_columns.is_empty() =>
+        Expr::InSubquery(InSubquery {
+            expr,
+            subquery,
+            negated,
+        }) if !negated
+            || matches!(**expr, Expr::Column(_)) && subquery.outer_ref_columns.is_empty() =>
         {
             Ok(part)
         }
         _ => Ok(part.transform_up(three_valued)?.data),
     };
-    let parts = split_conjunction_owned(condition).into_iter().map(repair).collect::<Result<Vec<_>>>()?;
+    let parts = split_conjunction_owned(condition)
+        .into_iter()
+        .map(repair)
+        .collect::<Result<Vec<_>>>()?;
     Ok(Transformed::yes(conjunction(parts).unwrap_or(lit(true))))
 }
 
-/// Without a match, the result is NULL if the subquery has a NULL, or if the value is NULL and there is any row.
+/// Without a match, the result is NULL if the subquery has a NULL, or if the value is NULL and
+/// there is any row.
 fn three_valued(expr: Expr) -> Result<Transformed<Expr>> {
-    let Expr::InSubquery(InSubquery { expr: value, subquery, negated }) = expr else {
+    let Expr::InSubquery(InSubquery {
+        expr: value,
+        subquery,
+        negated,
+    }) = expr
+    else {
         return Ok(Transformed::no(expr));
     };
-    let exists = |subquery: Subquery| Expr::Exists(Exists { subquery, negated: false });
-    let is_null = subquery.subquery.schema().columns().into_iter().map(|column| Expr::Column(column).is_null());
-    let nulls =
-        LogicalPlanBuilder::from(subquery.subquery.clone()).filter(conjunction(is_null).unwrap_or(lit(false)))?;
-    let unknown =
-        exists(subquery.with_plan(nulls.build()?.into())).or(value.clone().is_null().and(exists(subquery.clone())));
+    let exists = |subquery: Subquery| {
+        Expr::Exists(Exists {
+            subquery,
+            negated: false,
+        })
+    };
+    let is_null = subquery
+        .subquery
+        .schema()
+        .columns()
+        .into_iter()
+        .map(|column| Expr::Column(column).is_null());
+    let nulls = LogicalPlanBuilder::from(subquery.subquery.clone())
+        .filter(conjunction(is_null).unwrap_or(lit(false)))?;
+    let unknown = exists(subquery.with_plan(nulls.build()?.into()))
+        .or(value.clone().is_null().and(exists(subquery.clone())));
     let found = Expr::InSubquery(InSubquery::new(value, subquery, false))
         .is_true()
         .or(unknown.and(lit(ScalarValue::Boolean(None))));

@@ -12,7 +12,9 @@ use datafusion::common::pruning::PruningStatistics;
 use datafusion::common::{Column, ScalarValue};
 use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr::{DynamicFilterTracking, PhysicalExpr};
-use datafusion::physical_expr_common::physical_expr::{snapshot_generation, snapshot_physical_expr};
+use datafusion::physical_expr_common::physical_expr::{
+    snapshot_generation, snapshot_physical_expr,
+};
 use datafusion::physical_optimizer::pruning::{PruningPredicate, PruningPredicateBuilder};
 
 /// Dynamic filters on the time of rows.
@@ -35,19 +37,40 @@ impl DynamicFilter {
     }
 
     /// Keeps the filters that refer to the signal's time column.
-    pub(crate) fn new(filters: &[Arc<dyn PhysicalExpr>], schema: &SchemaRef, signal: Signal) -> Self {
+    pub(crate) fn new(
+        filters: &[Arc<dyn PhysicalExpr>],
+        schema: &SchemaRef,
+        signal: Signal,
+    ) -> Self {
         let time = block::time_column(signal);
-        let of_time = filters.iter().filter(|filter| collect_columns(filter).iter().any(|c| c.name() == time));
-        let filters = of_time.map(|filter| Seen { filter: filter.clone(), generation: None, predicate: None });
-        DynamicFilter { filters: filters.collect(), schema: schema.clone(), time }
+        let of_time = filters
+            .iter()
+            .filter(|filter| collect_columns(filter).iter().any(|c| c.name() == time));
+        let filters = of_time.map(|filter| Seen {
+            filter: filter.clone(),
+            generation: None,
+            predicate: None,
+        });
+        DynamicFilter {
+            filters: filters.collect(),
+            schema: schema.clone(),
+            time,
+        }
     }
 
-    /// Returns whether the current bounds exclude this whole range, in Unix nanoseconds, both inclusive.
+    /// Returns whether the current bounds exclude this whole range, in Unix nanoseconds, both
+    /// inclusive.
     pub(crate) fn rules_out(&mut self, time: (i64, i64)) -> bool {
-        let DynamicFilter { filters, schema, time: name } = self;
+        let DynamicFilter {
+            filters,
+            schema,
+            time: name,
+        } = self;
         filters.iter_mut().any(|seen| {
             seen.refresh(schema);
-            let Some(predicate) = &seen.predicate else { return false };
+            let Some(predicate) = &seen.predicate else {
+                return false;
+            };
             let bounds = Bounds { column: name, time };
             // A predicate that cannot be evaluated rules nothing out.
             predicate.prune(&bounds).is_ok_and(|keep| keep == [false])

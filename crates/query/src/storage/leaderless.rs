@@ -1,4 +1,5 @@
-//! Partitions that are known to have no leader. A query waits for an election, but not for an outage.
+//! Partitions that are known to have no leader. A query waits for an election, but not for an
+//! outage.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,12 +18,22 @@ pub(crate) const GLANCE: Duration = Duration::from_millis(250);
 pub(crate) struct Leaderless(Mutex<HashMap<String, seam::Task>>);
 
 impl Leaderless {
-    /// Returns whether an earlier query found no leader, or meta misses too many replicas for an election.
+    /// Returns whether an earlier query found no leader, or meta misses too many replicas for an
+    /// election.
     pub fn has(&self, catalog: &Catalog, partition: &v1::Partition) -> bool {
-        let states = partition.replicas.iter().filter_map(|id| Some(catalog.node(*id)?.state()));
-        let silent = states.filter(|state| matches!(state, NodeState::Unreachable | NodeState::Lost)).count();
+        let states = partition
+            .replicas
+            .iter()
+            .filter_map(|id| Some(catalog.node(*id)?.state()));
+        let silent = states
+            .filter(|state| matches!(state, NodeState::Unreachable | NodeState::Lost))
+            .count();
         silent * 2 >= partition.replicas.len().max(1)
-            || self.0.lock().get(&partition.name).is_some_and(|search| !search.is_finished())
+            || self
+                .0
+                .lock()
+                .get(&partition.name)
+                .is_some_and(|search| !search.is_finished())
     }
 
     /// Marks a partition as leaderless until this request finds a leader.
@@ -31,10 +42,16 @@ impl Leaderless {
         searches.retain(|_, search| !search.is_finished());
         let partition = request.partition.clone();
         let search = async move {
-            while leader.describe_tail(request.clone()).await.is_err_and(|error| error.is_retryable()) {
+            while leader
+                .describe_tail(request.clone())
+                .await
+                .is_err_and(|error| error.is_retryable())
+            {
                 seam::sleep(GLANCE).await;
             }
         };
-        searches.entry(partition).or_insert_with(|| seam::spawn(search));
+        searches
+            .entry(partition)
+            .or_insert_with(|| seam::spawn(search));
     }
 }

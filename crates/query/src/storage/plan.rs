@@ -1,12 +1,13 @@
-//! Plans a scan in advance. The catalog prunes blocks, then footers and indexes prune row groups and granules. Tails
-//! are pruned last.
+//! Plans a scan in advance. The catalog prunes blocks, then footers and indexes prune row groups
+//! and granules. Tails are pruned last.
 
 use std::fmt;
 use std::sync::Arc;
 
 use arrow_array::RecordBatch;
 use bonghwa_block::{
-    BlockError, BlockReader, Column, FooterCache, Predicate, PruneStats, PrunedRows, RowRange, ScanRequest,
+    BlockError, BlockReader, Column, FooterCache, Predicate, PruneStats, PrunedRows, RowRange,
+    ScanRequest,
 };
 use bonghwa_cluster::TenantBlock;
 use bonghwa_model::{Signal, TenantId};
@@ -55,18 +56,43 @@ pub(crate) struct PlannedBlock {
 /// The pruning result of a block.
 enum Rest {
     /// The first read takes the pruned rows. A second read prunes again.
-    Planned { reader: Box<BlockReader>, rows: Mutex<Option<PrunedRows>> },
+    Planned {
+        reader: Box<BlockReader>,
+        rows: Mutex<Option<PrunedRows>>,
+    },
     /// Another node planned the scan. The node that reads the block opens and prunes it.
-    Elsewhere { source: Arc<Source>, block: Arc<v1::Block> },
+    Elsewhere {
+        source: Arc<Source>,
+        block: Arc<v1::Block>,
+    },
 }
 
 impl PlannedBlock {
-    /// Creates a block that another node planned, with the count and time range of its remaining rows, and whether some
-    /// may be deleted. `block` needs only its path, size and applied deletes.
-    pub(crate) fn elsewhere(source: Arc<Source>, block: v1::Block, rows: u64, time: (i64, i64), deleted: bool) -> Self {
-        let stats = PruneStats { rows_selected: usize::try_from(rows).unwrap_or(usize::MAX), ..Default::default() };
+    /// Creates a block that another node planned, with the count and time range of its remaining
+    /// rows, and whether some may be deleted. `block` needs only its path, size and applied
+    /// deletes.
+    pub(crate) fn elsewhere(
+        source: Arc<Source>,
+        block: v1::Block,
+        rows: u64,
+        time: (i64, i64),
+        deleted: bool,
+    ) -> Self {
+        let stats = PruneStats {
+            rows_selected: usize::try_from(rows).unwrap_or(usize::MAX),
+            ..Default::default()
+        };
         let written = block.written;
-        PlannedBlock { rest: Rest::Elsewhere { source, block: Arc::new(block) }, stats, time, written, deleted }
+        PlannedBlock {
+            rest: Rest::Elsewhere {
+                source,
+                block: Arc::new(block),
+            },
+            stats,
+            time,
+            written,
+            deleted,
+        }
     }
 
     /// Returns the path and size of the block's object.
@@ -105,7 +131,8 @@ impl PlannedBlock {
                 Ok(reader.scan(plan))
             }
             Rest::Elsewhere { source, block } => {
-                let reader = BlockReader::open(source.store.clone(), block.clone(), &source.footers).await?;
+                let reader =
+                    BlockReader::open(source.store.clone(), block.clone(), &source.footers).await?;
                 let plan = reader.plan(request).await?;
                 Ok(reader.scan(plan))
             }
@@ -120,10 +147,12 @@ impl PlannedBlock {
         }
     }
 
-    /// Returns the granules left after pruning. Returns `None` if another node planned the scan, or a read has already
-    /// taken them.
+    /// Returns the granules left after pruning. Returns `None` if another node planned the scan, or
+    /// a read has already taken them.
     pub(crate) fn granules(&self) -> Option<Vec<RowRange>> {
-        let Rest::Planned { reader, rows } = &self.rest else { return None };
+        let Rest::Planned { reader, rows } = &self.rest else {
+            return None;
+        };
         rows.lock().as_ref().map(|rows| reader.granules(rows))
     }
 
@@ -133,7 +162,9 @@ impl PlannedBlock {
         let rows: u64 = block.tenants.iter().map(|tenant| tenant.rows).sum();
         match rows {
             0 => block.bytes,
-            rows => (block.bytes as u128 * self.stats.rows_selected as u128 / u128::from(rows)) as u64,
+            rows => {
+                (block.bytes as u128 * self.stats.rows_selected as u128 / u128::from(rows)) as u64
+            }
         }
     }
 }
@@ -184,7 +215,8 @@ impl Unit {
 pub(crate) struct TablePlan {
     pub(crate) signal: Signal,
     pub(crate) request: Arc<ScanRequest>,
-    /// The request for blocks that may hold deleted rows. It adds the columns that identify those rows.
+    /// The request for blocks that may hold deleted rows. It adds the columns that identify those
+    /// rows.
     pub(crate) with_deleted: Arc<ScanRequest>,
     pub(crate) deleted: Deleted,
     pub(crate) units: Vec<Arc<Unit>>,
@@ -245,14 +277,26 @@ pub(crate) async fn plan_with(
             None => candidates.push(block.clone()),
         }
     }
-    let request = Arc::new(ScanRequest { tenant: source.tenant.clone(), columns, predicate });
+    let request = Arc::new(ScanRequest {
+        tenant: source.tenant.clone(),
+        columns,
+        predicate,
+    });
     let with_deleted = match view.deletes.is_empty() {
         true => request.clone(),
-        false => deleted.request(&ScanRequest { columns: where_deleted, ..ScanRequest::clone(&request) }),
+        false => deleted.request(&ScanRequest {
+            columns: where_deleted,
+            ..ScanRequest::clone(&request)
+        }),
     };
     let opening = candidates.into_iter().map(|block| {
         let may_hold = deleted.may_hold(block.rows(), block.block().deletes_through);
-        open(source, block, if may_hold { &with_deleted } else { &request }, may_hold)
+        open(
+            source,
+            block,
+            if may_hold { &with_deleted } else { &request },
+            may_hold,
+        )
     });
     let mut opened = stream::iter(opening.collect::<Vec<_>>()).buffered(CONCURRENT_OPENS);
     let mut units = Vec::new();
@@ -270,18 +314,35 @@ pub(crate) async fn plan_with(
             None => units.push(Arc::new(Unit::Tail(tail.clone()))),
         }
     }
-    Ok(TablePlan { signal: view.signal, request, with_deleted, deleted, units, pruned, exact_rows })
+    Ok(TablePlan {
+        signal: view.signal,
+        request,
+        with_deleted,
+        deleted,
+        units,
+        pruned,
+        exact_rows,
+    })
 }
 
-/// Distributes the units over at most `most` readers, balanced by rows. Each reader starts with tails, before their
-/// leaders trim them. The newest blocks come next, because a query with a limit usually wants those.
+/// Distributes the units over at most `most` readers, balanced by rows. Each reader starts with
+/// tails, before their leaders trim them. The newest blocks come next, because a query with a limit
+/// usually wants those.
 pub(crate) fn share_out(units: &[Arc<Unit>], most: usize) -> Vec<Vec<Arc<Unit>>> {
     let mut units = units.to_vec();
-    units.sort_by_key(|unit| (matches!(**unit, Unit::Block(_)), std::cmp::Reverse(unit.time().1)));
+    units.sort_by_key(|unit| {
+        (
+            matches!(**unit, Unit::Block(_)),
+            std::cmp::Reverse(unit.time().1),
+        )
+    });
     let count = most.clamp(1, units.len().max(1));
     let mut shares: Vec<(u64, Vec<Arc<Unit>>)> = vec![Default::default(); count];
     for unit in units {
-        if let Some(least) = shares.iter_mut().min_by_key(|(rows, units)| (*rows, units.len())) {
+        if let Some(least) = shares
+            .iter_mut()
+            .min_by_key(|(rows, units)| (*rows, units.len()))
+        {
             least.0 += unit.rows();
             least.1.push(unit);
         }
@@ -296,13 +357,30 @@ async fn open(
     request: &ScanRequest,
     deleted: bool,
 ) -> Result<(PruneStats, Option<PlannedBlock>), QueryError> {
-    let ScanRequest { tenant, predicate, .. } = request;
-    let (reader, pruned) =
-        BlockReader::open_pruned(&source.store, block.block(), &source.footers, tenant, predicate).await?;
+    let ScanRequest {
+        tenant, predicate, ..
+    } = request;
+    let (reader, pruned) = BlockReader::open_pruned(
+        &source.store,
+        block.block(),
+        &source.footers,
+        tenant,
+        predicate,
+    )
+    .await?;
     let (stats, time) = (pruned.stats, (block.rows().min_time, block.rows().max_time));
     let planned = reader.filter(|_| stats.rows_selected > 0).map(|reader| {
-        let rest = Rest::Planned { reader: reader.into(), rows: Mutex::new(Some(pruned)) };
-        PlannedBlock { rest, stats, time, written: block.block().written, deleted }
+        let rest = Rest::Planned {
+            reader: reader.into(),
+            rows: Mutex::new(Some(pruned)),
+        };
+        PlannedBlock {
+            rest,
+            stats,
+            time,
+            written: block.block().written,
+            deleted,
+        }
     });
     Ok((stats, planned))
 }
@@ -319,18 +397,37 @@ fn catalog_prunes(predicate: &Predicate, rows: &v1::TenantRows) -> Option<By> {
     }
     let services = predicate.services.as_ref()?;
     // An empty list in the catalog means that it was too long to keep.
-    let none = !rows.services.is_empty() && !services.iter().any(|s| rows.services.binary_search(s).is_ok());
+    let none = !rows.services.is_empty()
+        && !services
+            .iter()
+            .any(|s| rows.services.binary_search(s).is_ok());
     none.then_some(By::Service)
 }
 
 impl fmt::Display for Pruned {
     /// Formats the pruning counts for EXPLAIN.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Pruned { blocks, blocks_by_time, blocks_by_service, blocks_by_index, .. } = self;
-        let Pruned { tails, tails_pruned, tails_missing, inside, .. } = self;
+        let Pruned {
+            blocks,
+            blocks_by_time,
+            blocks_by_service,
+            blocks_by_index,
+            ..
+        } = self;
+        let Pruned {
+            tails,
+            tails_pruned,
+            tails_missing,
+            inside,
+            ..
+        } = self;
         let read = blocks - blocks_by_time - blocks_by_service - blocks_by_index;
         write!(f, "blocks={read}/{blocks}")?;
-        let by = [("time", *blocks_by_time), ("service", *blocks_by_service), ("index", *blocks_by_index)];
+        let by = [
+            ("time", *blocks_by_time),
+            ("service", *blocks_by_service),
+            ("index", *blocks_by_index),
+        ];
         reasons(f, &by)?;
         let by = [
             ("time", inside.row_groups_by_time),
@@ -343,7 +440,11 @@ impl fmt::Display for Pruned {
         let total = inside.row_groups_total;
         write!(f, ", row_groups={}/{total}", total.saturating_sub(pruned))?;
         reasons(f, &by)?;
-        write!(f, ", granules={}/{}, rows={}", inside.granules_kept, inside.granules_total, inside.rows_selected)?;
+        write!(
+            f,
+            ", granules={}/{}, rows={}",
+            inside.granules_kept, inside.granules_total, inside.rows_selected
+        )?;
         write!(f, ", tails={}/{tails}", tails - tails_pruned)?;
         if !tails_missing.is_empty() {
             write!(f, " (missing: {})", tails_missing.join(", "))?;
@@ -354,6 +455,9 @@ impl fmt::Display for Pruned {
 
 /// Writes the pruned counts by reason.
 fn reasons(f: &mut fmt::Formatter<'_>, by: &[(&str, usize)]) -> fmt::Result {
-    let by: Vec<String> = by.iter().map(|(reason, count)| format!("{reason}: {count}")).collect();
+    let by: Vec<String> = by
+        .iter()
+        .map(|(reason, count)| format!("{reason}: {count}"))
+        .collect();
     write!(f, " (pruned by {})", by.join(", "))
 }

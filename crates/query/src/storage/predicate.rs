@@ -1,5 +1,5 @@
-//! Translates SQL filters into predicates for pruning. A predicate is never stricter than its filter, and the returned
-//! rows are filtered again.
+//! Translates SQL filters into predicates for pruning. A predicate is never stricter than its
+//! filter, and the returned rows are filtered again.
 
 use arrow_schema::{DataType, Field};
 use bonghwa_block::{self as block, Column, Comparison, Op, Predicate, Scalar, ValueType};
@@ -28,7 +28,8 @@ pub(crate) struct TableColumn {
     pub(crate) column: Column,
     /// Whether blocks index all tokens of its texts.
     pub(crate) indexed: bool,
-    /// Whether the column has several types in the table, and is not yet narrowed to the selected rows.
+    /// Whether the column has several types in the table, and is not yet narrowed to the selected
+    /// rows.
     pub(crate) ambiguous: bool,
 }
 
@@ -41,12 +42,20 @@ impl TableColumn {
             Signal::Traces => matches!(name, "name" | "status_message" | "events"),
             Signal::Metrics => false,
         };
-        TableColumn { name: name.to_owned(), column: Column::Base(name), indexed, ambiguous: false }
+        TableColumn {
+            name: name.to_owned(),
+            column: Column::Base(name),
+            indexed,
+            ambiguous: false,
+        }
     }
 
     /// Returns the same attribute, read as this type.
     pub(crate) fn with_type(&self, wanted: ValueType) -> Self {
-        let mut typed = TableColumn { ambiguous: false, ..self.clone() };
+        let mut typed = TableColumn {
+            ambiguous: false,
+            ..self.clone()
+        };
         if let Column::Attribute { value_type, .. } = &mut typed.column {
             *value_type = wanted;
         }
@@ -54,24 +63,43 @@ impl TableColumn {
     }
 
     pub(crate) fn is_variant(&self) -> bool {
-        matches!(self.column, Column::Attribute { value_type: ValueType::Variant, .. })
+        matches!(
+            self.column,
+            Column::Attribute {
+                value_type: ValueType::Variant,
+                ..
+            }
+        )
     }
 
     /// Returns whether the column is a text attribute.
     pub(crate) fn is_text(&self) -> bool {
-        matches!(self.column, Column::Attribute { value_type: ValueType::String | ValueType::Variant, .. })
+        matches!(
+            self.column,
+            Column::Attribute {
+                value_type: ValueType::String | ValueType::Variant,
+                ..
+            }
+        )
     }
 
     /// Returns the column in the table's schema.
     pub(crate) fn field(&self, signal: Signal) -> Field {
         let field = block::field(signal, &self.column).with_name(&self.name);
-        if matches!(self.column, Column::Attribute { .. }) { mixed_types::marked(field) } else { field }
+        if matches!(self.column, Column::Attribute { .. }) {
+            mixed_types::marked(field)
+        } else {
+            field
+        }
     }
 }
 
 /// Returns the predicate that all these filters imply together.
 pub(crate) fn of_filters(filters: &[Expr], columns: &Columns<'_>) -> Predicate {
-    filters.iter().map(|filter| of(filter, columns)).fold(Predicate::default(), and)
+    filters
+        .iter()
+        .map(|filter| of(filter, columns))
+        .fold(Predicate::default(), and)
 }
 
 /// Returns the predicate that one filter implies.
@@ -117,9 +145,17 @@ fn or(a: Predicate, b: Predicate) -> Predicate {
         services: either(a.services, b.services),
         metric_names: either(a.metric_names, b.metric_names),
         trace_ids: either(a.trace_ids, b.trace_ids),
-        tokens: a.tokens.into_iter().filter(|token| b.tokens.contains(token)).collect(),
+        tokens: a
+            .tokens
+            .into_iter()
+            .filter(|token| b.tokens.contains(token))
+            .collect(),
         needles: needles::either([a.needles, b.needles]),
-        comparisons: a.comparisons.into_iter().filter(|c| b.comparisons.contains(c)).collect(),
+        comparisons: a
+            .comparisons
+            .into_iter()
+            .filter(|c| b.comparisons.contains(c))
+            .collect(),
     }
 }
 
@@ -136,7 +172,9 @@ fn either<T: PartialEq>(a: Option<Vec<T>>, b: Option<Vec<T>>) -> Option<Vec<T>> 
 impl Columns<'_> {
     fn expression(&self, expr: &Expr) -> Predicate {
         let mut predicate = self.condition(expr);
-        predicate.needles.extend(self.needles(expr).unwrap_or_default());
+        predicate
+            .needles
+            .extend(self.needles(expr).unwrap_or_default());
         predicate
     }
 
@@ -144,26 +182,53 @@ impl Columns<'_> {
     fn needles(&self, expr: &Expr) -> Option<Needles> {
         let constant = |expr| literal(expr).and_then(text);
         let (subject, needles) = match expr {
-            Expr::Like(Like { negated: false, expr, pattern, escape_char, case_insensitive }) => {
+            Expr::Like(Like {
+                negated: false,
+                expr,
+                pattern,
+                escape_char,
+                case_insensitive,
+            }) => {
                 let parts = constant(pattern)?.split(['%', '_', '\\', escape_char.unwrap_or('\\')]);
-                let of =
-                    |part: &str| if *case_insensitive { needles::ignoring_case(part) } else { vec![vec![part.into()]] };
-                (&**expr, parts.filter(|part| !part.is_empty()).flat_map(of).collect())
+                let of = |part: &str| {
+                    if *case_insensitive {
+                        needles::ignoring_case(part)
+                    } else {
+                        vec![vec![part.into()]]
+                    }
+                };
+                (
+                    &**expr,
+                    parts.filter(|part| !part.is_empty()).flat_map(of).collect(),
+                )
             }
-            Expr::BinaryExpr(BinaryExpr { left, op: Operator::RegexMatch, right }) => {
-                (&**left, needles::of_regex(constant(right)?))
-            }
-            Expr::BinaryExpr(BinaryExpr { left, op: Operator::RegexIMatch, right }) => {
-                (&**left, needles::of_regex(&format!("(?i){}", constant(right)?)))
-            }
+            Expr::BinaryExpr(BinaryExpr {
+                left,
+                op: Operator::RegexMatch,
+                right,
+            }) => (&**left, needles::of_regex(constant(right)?)),
+            Expr::BinaryExpr(BinaryExpr {
+                left,
+                op: Operator::RegexIMatch,
+                right,
+            }) => (
+                &**left,
+                needles::of_regex(&format!("(?i){}", constant(right)?)),
+            ),
             Expr::ScalarFunction(call) => match (call.name(), &call.args[..]) {
                 ("contains" | "starts_with" | "ends_with", [subject, part]) => {
                     (subject, vec![vec![constant(part)?.into()]])
                 }
-                (functions::HAS_TOKEN, [subject, words]) => {
-                    (subject, words::of_text(constant(words)?).into_iter().map(|word| vec![word]).collect())
+                (functions::HAS_TOKEN, [subject, words]) => (
+                    subject,
+                    words::of_text(constant(words)?)
+                        .into_iter()
+                        .map(|word| vec![word])
+                        .collect(),
+                ),
+                ("regexp_like", [subject, pattern]) => {
+                    (subject, needles::of_regex(constant(pattern)?))
                 }
-                ("regexp_like", [subject, pattern]) => (subject, needles::of_regex(constant(pattern)?)),
                 _ => return None,
             },
             _ => return None,
@@ -173,48 +238,70 @@ impl Columns<'_> {
 
     fn condition(&self, expr: &Expr) -> Predicate {
         match expr {
-            Expr::BinaryExpr(BinaryExpr { left, op: Operator::And, right }) => {
-                and(self.expression(left), self.expression(right))
-            }
-            Expr::BinaryExpr(BinaryExpr { left, op: Operator::Or, right }) => {
-                or(self.expression(left), self.expression(right))
-            }
-            Expr::BinaryExpr(BinaryExpr { left, op, right }) => match (self.column(left), literal(right)) {
-                (Some(column), Some(value)) => self.comparison(column, *op, value),
-                _ => match (literal(left), self.column(right), op.swap()) {
-                    (Some(value), Some(column), Some(op)) => self.comparison(column, op, value),
-                    _ => Predicate::default(),
-                },
-            },
-            Expr::Between(Between { expr, negated: false, low, high }) => {
-                match (self.column(expr), literal(low), literal(high)) {
-                    (Some(column), Some(low), Some(high)) => {
-                        and(self.comparison(column, Operator::GtEq, low), self.comparison(column, Operator::LtEq, high))
-                    }
-                    _ => Predicate::default(),
+            Expr::BinaryExpr(BinaryExpr {
+                left,
+                op: Operator::And,
+                right,
+            }) => and(self.expression(left), self.expression(right)),
+            Expr::BinaryExpr(BinaryExpr {
+                left,
+                op: Operator::Or,
+                right,
+            }) => or(self.expression(left), self.expression(right)),
+            Expr::BinaryExpr(BinaryExpr { left, op, right }) => {
+                match (self.column(left), literal(right)) {
+                    (Some(column), Some(value)) => self.comparison(column, *op, value),
+                    _ => match (literal(left), self.column(right), op.swap()) {
+                        (Some(value), Some(column), Some(op)) => self.comparison(column, op, value),
+                        _ => Predicate::default(),
+                    },
                 }
             }
-            Expr::InList(InList { expr, list, negated: false }) if !list.is_empty() => match self.column(expr) {
+            Expr::Between(Between {
+                expr,
+                negated: false,
+                low,
+                high,
+            }) => match (self.column(expr), literal(low), literal(high)) {
+                (Some(column), Some(low), Some(high)) => and(
+                    self.comparison(column, Operator::GtEq, low),
+                    self.comparison(column, Operator::LtEq, high),
+                ),
+                _ => Predicate::default(),
+            },
+            Expr::InList(InList {
+                expr,
+                list,
+                negated: false,
+            }) if !list.is_empty() => match self.column(expr) {
                 Some(column) => list
                     .iter()
-                    .map(|item| literal(item).map(|value| self.comparison(column, Operator::Eq, value)))
+                    .map(|item| {
+                        literal(item).map(|value| self.comparison(column, Operator::Eq, value))
+                    })
                     .reduce(|a, b| Some(or(a?, b?)))
                     .flatten()
                     .unwrap_or_default(),
                 None => Predicate::default(),
             },
             // Tokens are indexed as they are written: ILIKE cannot look for them.
-            Expr::Like(Like { negated: false, expr, pattern, escape_char, case_insensitive: false }) => {
-                match (self.column(expr), literal(pattern).and_then(text)) {
-                    (Some(column), Some(pattern)) if column.indexed => {
-                        tokens(words::of_pattern(pattern, escape_char.unwrap_or('\\')))
-                    }
-                    _ => Predicate::default(),
+            Expr::Like(Like {
+                negated: false,
+                expr,
+                pattern,
+                escape_char,
+                case_insensitive: false,
+            }) => match (self.column(expr), literal(pattern).and_then(text)) {
+                (Some(column), Some(pattern)) if column.indexed => {
+                    tokens(words::of_pattern(pattern, escape_char.unwrap_or('\\')))
                 }
-            }
+                _ => Predicate::default(),
+            },
             Expr::ScalarFunction(call) => self.call(call),
             Expr::Column(_) => match self.column(expr) {
-                Some(column) => self.comparison(column, Operator::Eq, &ScalarValue::Boolean(Some(true))),
+                Some(column) => {
+                    self.comparison(column, Operator::Eq, &ScalarValue::Boolean(Some(true)))
+                }
                 None => Predicate::default(),
             },
             _ => Predicate::default(),
@@ -222,8 +309,12 @@ impl Columns<'_> {
     }
 
     fn call(&self, call: &ScalarFunction) -> Predicate {
-        let [subject, argument] = call.args.as_slice() else { return Predicate::default() };
-        let (Some(column), Some(argument)) = (self.column(subject), literal(argument).and_then(text)) else {
+        let [subject, argument] = call.args.as_slice() else {
+            return Predicate::default();
+        };
+        let (Some(column), Some(argument)) =
+            (self.column(subject), literal(argument).and_then(text))
+        else {
             return Predicate::default();
         };
         if !column.indexed {
@@ -241,10 +332,16 @@ impl Columns<'_> {
     fn column(&self, expr: &Expr) -> Option<&TableColumn> {
         match expr {
             Expr::Column(column) => self.columns.iter().find(|c| c.name == column.name),
-            Expr::ScalarFunction(call) if call.name() == shown::AS_TEXT => self.column(call.args.first()?),
+            Expr::ScalarFunction(call) if call.name() == shown::AS_TEXT => {
+                self.column(call.args.first()?)
+            }
             Expr::Cast(cast) => {
                 let column = self.column(&cast.expr)?;
-                keeps_instants(&block::field(self.signal, &column.column), cast.field.data_type()).then_some(column)
+                keeps_instants(
+                    &block::field(self.signal, &column.column),
+                    cast.field.data_type(),
+                )
+                .then_some(column)
             }
             _ => None,
         }
@@ -259,7 +356,8 @@ impl Columns<'_> {
         match &column.column {
             // A text column formats some numbers differently from a variant column.
             _ if column.is_variant() => {
-                let is_word = equals && text(value).is_some_and(|text| text.parse::<f64>().is_err());
+                let is_word =
+                    equals && text(value).is_some_and(|text| text.parse::<f64>().is_err());
                 return if is_word {
                     self.comparison(&column.with_type(ValueType::String), op, value)
                 } else {
@@ -272,7 +370,9 @@ impl Columns<'_> {
                 }
                 return predicate;
             }
-            Column::Base("service_name") if equals => predicate.services = text(value).map(|v| vec![v.to_owned()]),
+            Column::Base("service_name") if equals => {
+                predicate.services = text(value).map(|v| vec![v.to_owned()])
+            }
             Column::Base("trace_id") if equals => {
                 predicate.trace_ids = text(value).and_then(trace_id).map(|id| vec![id]);
                 return predicate;
@@ -280,7 +380,11 @@ impl Columns<'_> {
             _ => {}
         }
         if let (Some(op), Some(value)) = (compare_op(op), self.scalar(&column.column, value)) {
-            predicate.comparisons.push(Comparison { column: column.column.clone(), op, value });
+            predicate.comparisons.push(Comparison {
+                column: column.column.clone(),
+                op,
+                value,
+            });
         }
         predicate
     }
@@ -300,7 +404,10 @@ impl Columns<'_> {
 }
 
 fn tokens(tokens: Vec<String>) -> Predicate {
-    Predicate { tokens, ..Default::default() }
+    Predicate {
+        tokens,
+        ..Default::default()
+    }
 }
 
 fn literal(expr: &Expr) -> Option<&ScalarValue> {
@@ -317,7 +424,13 @@ fn text(value: &ScalarValue) -> Option<&str> {
 /// A cast between time zones changes only how an instant is displayed.
 fn keeps_instants(from: &arrow_schema::Field, to: &DataType) -> bool {
     use arrow_schema::TimeUnit::Nanosecond;
-    matches!((from.data_type(), to), (DataType::Timestamp(Nanosecond, _), DataType::Timestamp(Nanosecond, _)))
+    matches!(
+        (from.data_type(), to),
+        (
+            DataType::Timestamp(Nanosecond, _),
+            DataType::Timestamp(Nanosecond, _)
+        )
+    )
 }
 
 fn nanoseconds(value: &ScalarValue) -> Option<i64> {
@@ -358,7 +471,11 @@ fn compare_op(op: Operator) -> Option<Op> {
 
 /// Parses a trace id in its stored form: 32 lower-case hex digits.
 fn trace_id(text: &str) -> Option<[u8; 16]> {
-    if text.len() != 32 || !text.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b)) {
+    if text.len() != 32
+        || !text
+            .bytes()
+            .all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b))
+    {
         return None;
     }
     u128::from_str_radix(text, 16).ok().map(u128::to_be_bytes)

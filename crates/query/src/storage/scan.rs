@@ -17,11 +17,14 @@ use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType, Sched
 use datafusion::physical_plan::filter_pushdown::{
     ChildPushdownResult, FilterPushdownPhase, FilterPushdownPropagation, PushedDown,
 };
-use datafusion::physical_plan::metrics::{BaselineMetrics, Count, ExecutionPlanMetricsSet, MetricBuilder, MetricsSet};
+use datafusion::physical_plan::metrics::{
+    BaselineMetrics, Count, ExecutionPlanMetricsSet, MetricBuilder, MetricsSet,
+};
 use datafusion::physical_plan::statistics::StatisticsArgs;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
-    DisplayAs, DisplayFormatType, ExecutionPlan, Partitioning, PlanProperties, ReplaceChildrenOptions,
+    DisplayAs, DisplayFormatType, ExecutionPlan, Partitioning, PlanProperties,
+    ReplaceChildrenOptions,
 };
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -48,11 +51,25 @@ pub(crate) struct BlockScanExec {
 
 impl BlockScanExec {
     /// Reads in at most `partitions` streams.
-    pub(crate) fn new(plan: Arc<TablePlan>, schema: SchemaRef, partitions: usize, limit: Option<usize>) -> Self {
+    pub(crate) fn new(
+        plan: Arc<TablePlan>,
+        schema: SchemaRef,
+        partitions: usize,
+        limit: Option<usize>,
+    ) -> Self {
         let partitions = plan::share_out(&plan.units, partitions);
         let properties = Arc::new(properties(&schema, partitions.len()));
         let (partitions, metrics) = (Arc::new(partitions), ExecutionPlanMetricsSet::new());
-        BlockScanExec { plan, partitions, schema, limit, late: Vec::new(), shared: false, properties, metrics }
+        BlockScanExec {
+            plan,
+            partitions,
+            schema,
+            limit,
+            late: Vec::new(),
+            shared: false,
+            properties,
+            metrics,
+        }
     }
 
     /// Creates a scan that another node planned.
@@ -65,12 +82,27 @@ impl BlockScanExec {
     ) -> Self {
         let properties = Arc::new(properties(&schema, partitions.len()));
         let (partitions, metrics) = (Arc::new(partitions), ExecutionPlanMetricsSet::new());
-        BlockScanExec { plan, partitions, schema, limit, late, shared: true, properties, metrics }
+        BlockScanExec {
+            plan,
+            partitions,
+            schema,
+            limit,
+            late,
+            shared: true,
+            properties,
+            metrics,
+        }
     }
 
     /// Returns a copy of the scan that reads only these units.
     pub(crate) fn share(&self, partitions: Vec<Vec<Arc<Unit>>>) -> Self {
-        Self::task(self.plan.clone(), self.schema.clone(), partitions, self.limit, self.late.clone())
+        Self::task(
+            self.plan.clone(),
+            self.schema.clone(),
+            partitions,
+            self.limit,
+            self.late.clone(),
+        )
     }
 
     /// Returns the plan of the whole scan, across all tasks.
@@ -125,17 +157,33 @@ impl fmt::Debug for BlockScanExec {
 
 impl DisplayAs for BlockScanExec {
     fn fmt_as(&self, format: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names: Vec<&str> = self.schema.fields().iter().map(|field| field.name().as_str()).collect();
+        let names: Vec<&str> = self
+            .schema
+            .fields()
+            .iter()
+            .map(|field| field.name().as_str())
+            .collect();
         if format == DisplayFormatType::TreeRender {
-            return write!(f, "table={}\n{}", names::table(self.plan.signal), self.plan.pruned);
+            return write!(
+                f,
+                "table={}\n{}",
+                names::table(self.plan.signal),
+                self.plan.pruned
+            );
         }
         let (table, pruned) = (names::table(self.plan.signal), &self.plan.pruned);
         write!(f, "BlockScanExec: table={table}, ")?;
         if self.shared {
             let units = || self.partitions.iter().flatten();
-            let blocks = units().filter(|unit| matches!(***unit, Unit::Block(_))).count();
+            let blocks = units()
+                .filter(|unit| matches!(***unit, Unit::Block(_)))
+                .count();
             let rows = units().map(|unit| unit.rows()).fold(0, u64::saturating_add);
-            write!(f, "share=(blocks={blocks}, tails={}, rows={rows}) of ", units().count() - blocks)?;
+            write!(
+                f,
+                "share=(blocks={blocks}, tails={}, rows={rows}) of ",
+                units().count() - blocks
+            )?;
         }
         write!(f, "{pruned}, columns=[{}]", names.join(", "))?;
         if let Some(limit) = self.limit {
@@ -182,13 +230,22 @@ impl ExecutionPlan for BlockScanExec {
         Ok(self)
     }
 
-    fn with_new_children(self: Arc<Self>, _: Vec<Arc<dyn ExecutionPlan>>) -> Result<Arc<dyn ExecutionPlan>> {
+    fn with_new_children(
+        self: Arc<Self>,
+        _: Vec<Arc<dyn ExecutionPlan>>,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
         Ok(self)
     }
 
-    fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
+    fn execute(
+        &self,
+        partition: usize,
+        context: Arc<TaskContext>,
+    ) -> Result<SendableRecordBatchStream> {
         let Some(units) = self.partitions.get(partition).cloned() else {
-            return Err(QueryError::Internal(format!("the scan has no partition {partition}")).into());
+            return Err(
+                QueryError::Internal(format!("the scan has no partition {partition}")).into(),
+            );
         };
         let baseline = BaselineMetrics::new(&self.metrics, partition);
         let skipped = MetricBuilder::new(&self.metrics).counter("units_skipped_late", partition);
@@ -211,21 +268,37 @@ impl ExecutionPlan for BlockScanExec {
             baseline.record_poll(batches.poll_next_unpin(context))
         });
         let limited = limited(measured.boxed(), self.limit);
-        Ok(Box::pin(cooperative(RecordBatchStreamAdapter::new(self.schema.clone(), limited))))
+        Ok(Box::pin(cooperative(RecordBatchStreamAdapter::new(
+            self.schema.clone(),
+            limited,
+        ))))
     }
 
     fn metrics(&self) -> Option<MetricsSet> {
         Some(self.metrics.clone_inner())
     }
 
-    fn statistics_from_inputs(&self, _: &[Arc<Statistics>], args: &StatisticsArgs) -> Result<Arc<Statistics>> {
+    fn statistics_from_inputs(
+        &self,
+        _: &[Arc<Statistics>],
+        args: &StatisticsArgs,
+    ) -> Result<Arc<Statistics>> {
         let mut statistics = Statistics::new_unknown(&self.schema);
         if self.shared {
             // The plan's row count covers all tasks, so count only the rows of this task.
-            let rows = self.partitions.iter().flatten().map(|unit| unit.rows()).fold(0, u64::saturating_add);
-            statistics.num_rows = usize::try_from(rows).map_or(Precision::Absent, Precision::Inexact);
+            let rows = self
+                .partitions
+                .iter()
+                .flatten()
+                .map(|unit| unit.rows())
+                .fold(0, u64::saturating_add);
+            statistics.num_rows =
+                usize::try_from(rows).map_or(Precision::Absent, Precision::Inexact);
         } else if args.partition().is_none() && self.limit.is_none() {
-            let rows = self.plan.exact_rows.and_then(|rows| usize::try_from(rows).ok());
+            let rows = self
+                .plan
+                .exact_rows
+                .and_then(|rows| usize::try_from(rows).ok());
             let selected = self.plan.pruned.inside.rows_selected;
             statistics.num_rows = rows.map_or(Precision::Inexact(selected), Precision::Exact);
         }
@@ -252,8 +325,15 @@ impl ExecutionPlan for BlockScanExec {
     ) -> Result<FilterPushdownPropagation<Arc<dyn ExecutionPlan>>> {
         let filters = result.parent_filters;
         // The parent still applies the filter. The scan uses it only to skip units.
-        let answer = FilterPushdownPropagation::with_parent_pushdown_result(vec![PushedDown::No; filters.len()]);
-        let late: Vec<_> = filters.into_iter().map(|f| f.filter).filter(DynamicFilter::is_late).collect();
+        let answer = FilterPushdownPropagation::with_parent_pushdown_result(vec![
+            PushedDown::No;
+            filters.len()
+        ]);
+        let late: Vec<_> = filters
+            .into_iter()
+            .map(|f| f.filter)
+            .filter(DynamicFilter::is_late)
+            .collect();
         if phase == FilterPushdownPhase::Pre || late.is_empty() {
             return Ok(answer);
         }
@@ -285,7 +365,10 @@ fn read(
 }
 
 /// Returns the rows of a unit, without deleted ones.
-pub(crate) async fn open(plan: &Arc<TablePlan>, unit: &Unit) -> Result<BoxStream<'static, Result<RecordBatch>>> {
+pub(crate) async fn open(
+    plan: &Arc<TablePlan>,
+    unit: &Unit,
+) -> Result<BoxStream<'static, Result<RecordBatch>>> {
     let block = match unit {
         Unit::Block(block) if unit.may_hold_deleted() => block,
         _ => return rows(unit, &plan.request).await,
@@ -293,22 +376,33 @@ pub(crate) async fn open(plan: &Arc<TablePlan>, unit: &Unit) -> Result<BoxStream
     let batches = rows(unit, &plan.with_deleted).await?;
     let (plan, carried_out) = (plan.clone(), block.deletes_through());
     let seen = batches.and_then(move |batch| {
-        let seen = plan.deleted.removals.apply(&batch, carried_out).map_err(|error| QueryError::from(error).into());
+        let seen = plan
+            .deleted
+            .removals
+            .apply(&batch, carried_out)
+            .map_err(|error| QueryError::from(error).into());
         futures::future::ready(seen)
     });
     Ok(seen.boxed())
 }
 
-async fn rows(unit: &Unit, request: &ScanRequest) -> Result<BoxStream<'static, Result<RecordBatch>>> {
+async fn rows(
+    unit: &Unit,
+    request: &ScanRequest,
+) -> Result<BoxStream<'static, Result<RecordBatch>>> {
     match unit {
         Unit::Block(block) => {
             let batches = block.scan(request).await?;
-            Ok(batches.map_err(|error| QueryError::from(error).into()).boxed())
+            Ok(batches
+                .map_err(|error| QueryError::from(error).into())
+                .boxed())
         }
         Unit::Tail(tail) => {
             let request = tail.request(&request.tenant, &request.columns, &request.predicate);
             let batches = tail.leader.tail(request).await.map_err(QueryError::from)?;
-            Ok(batches.map_err(|error| QueryError::from(error).into()).boxed())
+            Ok(batches
+                .map_err(|error| QueryError::from(error).into())
+                .boxed())
         }
     }
 }
@@ -321,7 +415,11 @@ fn told(error: DataFusionError) -> DataFusionError {
 /// Renames the columns to the names that the query uses.
 fn named(batch: RecordBatch, schema: &SchemaRef) -> Result<RecordBatch> {
     let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-    Ok(RecordBatch::try_new_with_options(schema.clone(), batch.columns().to_vec(), &options)?)
+    Ok(RecordBatch::try_new_with_options(
+        schema.clone(),
+        batch.columns().to_vec(),
+        &options,
+    )?)
 }
 
 fn limited(
@@ -334,8 +432,14 @@ fn limited(
         if left == 0 {
             return Ok(None);
         }
-        let Some(batch) = batches.try_next().await? else { return Ok(None) };
-        let batch = if batch.num_rows() > left { batch.slice(0, left) } else { batch };
+        let Some(batch) = batches.try_next().await? else {
+            return Ok(None);
+        };
+        let batch = if batch.num_rows() > left {
+            batch.slice(0, left)
+        } else {
+            batch
+        };
         let left = left - batch.num_rows();
         Ok(Some((batch, (batches, left))))
     });

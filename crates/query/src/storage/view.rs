@@ -1,6 +1,7 @@
-//! A view is the data that one query sees: the blocks of one catalog copy, and each partition's tail from that copy's
-//! watermark to a fixed position. Each record is in exactly one of the two, even during a flush. If a leader is not
-//! reached in time, its tail is left out and the answer names the partition as missing.
+//! A view is the data that one query sees: the blocks of one catalog copy, and each partition's
+//! tail from that copy's watermark to a fixed position. Each record is in exactly one of the two,
+//! even during a flush. If a leader is not reached in time, its tail is left out and the answer
+//! names the partition as missing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -16,8 +17,8 @@ use futures::future::try_join_all;
 use crate::QueryError;
 use crate::storage::leaderless::{GLANCE, Leaderless};
 
-/// How long to retry when leaders have trimmed rows that the catalog copy still expects in tails. After a start, the
-/// copy may be many versions behind.
+/// How long to retry when leaders have trimmed rows that the catalog copy still expects in tails.
+/// After a start, the copy may be many versions behind.
 const CATCH_UP: Duration = Duration::from_secs(10);
 /// How long to wait for a newer catalog before retrying with the current one.
 const NEWER_WITHIN: Duration = Duration::from_secs(1);
@@ -51,19 +52,36 @@ pub(crate) struct Tail {
 
 impl fmt::Debug for View {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "View({}, {} blocks, {} tails)", self.signal, self.blocks.len(), self.tails.len())
+        write!(
+            f,
+            "View({}, {} blocks, {} tails)",
+            self.signal,
+            self.blocks.len(),
+            self.tails.len()
+        )
     }
 }
 
 impl fmt::Debug for Tail {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Tail({}, {}..={})", self.partition, self.watermark + 1, self.through)
+        write!(
+            f,
+            "Tail({}, {}..={})",
+            self.partition,
+            self.watermark + 1,
+            self.through
+        )
     }
 }
 
 impl Tail {
     /// Asks the leader for columns of the rows that meet a predicate.
-    pub(crate) fn request(&self, tenant: &TenantId, columns: &[Column], predicate: &Predicate) -> v1::TailRequest {
+    pub(crate) fn request(
+        &self,
+        tenant: &TenantId,
+        columns: &[Column],
+        predicate: &Predicate,
+    ) -> v1::TailRequest {
         v1::TailRequest {
             partition: self.partition.clone(),
             tenant: tenant.as_str().to_owned(),
@@ -94,7 +112,8 @@ impl View {
         }
     }
 
-    /// Takes consistent views of these signals from one catalog copy, within the time that the query has left.
+    /// Takes consistent views of these signals from one catalog copy, within the time that the
+    /// query has left.
     pub(crate) async fn take(
         cluster: &ClusterView,
         directory: &dyn Directory,
@@ -110,14 +129,25 @@ impl View {
             let as_of = seam::unix_nanos().saturating_sub(age);
             let catalog = cluster.current();
             let version = catalog.version();
-            let left = patience.saturating_sub(start.elapsed()).max(ONE_ANSWER.min(patience));
-            let of_signals =
-                signals.iter().map(|signal| of_signal(&catalog, directory, leaderless, tenant, *signal, as_of, left));
+            let left = patience
+                .saturating_sub(start.elapsed())
+                .max(ONE_ANSWER.min(patience));
+            let of_signals = signals.iter().map(|signal| {
+                of_signal(
+                    &catalog, directory, leaderless, tenant, *signal, as_of, left,
+                )
+            });
             match try_join_all(of_signals).await {
-                Ok(views) => return Ok(views.into_iter().map(|view| (view.signal, Arc::new(view))).collect()),
+                Ok(views) => {
+                    return Ok(views
+                        .into_iter()
+                        .map(|view| (view.signal, Arc::new(view)))
+                        .collect());
+                }
                 Err(error) if is_stale(&error) && start.elapsed() < CATCH_UP => {
                     tracing::debug!(version, %error, "taking a newer catalog");
-                    // If no newer catalog arrives in time, the next attempt shows whether one is needed.
+                    // If no newer catalog arrives in time, the next attempt shows whether one is
+                    // needed.
                     let _ = cluster.wait_for_version(version + 1, NEWER_WITHIN).await;
                 }
                 Err(error) => return Err(error.into()),
@@ -127,7 +157,10 @@ impl View {
 
     /// Returns the summaries of the tenant's rows in all blocks and tails in view.
     pub(crate) fn rows(&self) -> impl Iterator<Item = &v1::TenantRows> {
-        self.blocks.iter().map(TenantBlock::rows).chain(self.tails.iter().map(|tail| &tail.rows))
+        self.blocks
+            .iter()
+            .map(TenantBlock::rows)
+            .chain(self.tails.iter().map(|tail| &tail.rows))
     }
 
     /// Returns the kinds of values that each attribute has in view.
@@ -138,17 +171,28 @@ impl View {
                 *kinds.known.entry(place(attribute)).or_default() |= attribute.kinds;
             }
             if !rows.attributes_complete {
-                let last = rows.attributes.last().map_or((AttributeScope::Any, String::new()), place);
-                kinds.listed_to = Some(kinds.listed_to.map_or(last.clone(), |to: Place| to.min(last)));
+                let last = rows
+                    .attributes
+                    .last()
+                    .map_or((AttributeScope::Any, String::new()), place);
+                kinds.listed_to = Some(
+                    kinds
+                        .listed_to
+                        .map_or(last.clone(), |to: Place| to.min(last)),
+                );
             }
         }
         kinds
     }
 }
 
-/// Returns whether the error means that the partition is gone, or that its leader no longer has the expected rows.
+/// Returns whether the error means that the partition is gone, or that its leader no longer has the
+/// expected rows.
 fn is_stale(error: &RpcError) -> bool {
-    matches!(error.kind, RpcErrorKind::StaleWatermark | RpcErrorKind::NotFound)
+    matches!(
+        error.kind,
+        RpcErrorKind::StaleWatermark | RpcErrorKind::NotFound
+    )
 }
 
 async fn of_signal(
@@ -161,7 +205,11 @@ async fn of_signal(
     patience: Duration,
 ) -> Result<View, RpcError> {
     let partitions = catalog.partitions(signal).map(|partition| {
-        let patience = if leaderless.has(catalog, partition) { patience.min(GLANCE) } else { patience };
+        let patience = if leaderless.has(catalog, partition) {
+            patience.min(GLANCE)
+        } else {
+            patience
+        };
         describe(directory, leaderless, tenant, partition, patience)
     });
     let blocks = catalog.tenant_blocks(signal, tenant).cloned().collect();
@@ -170,7 +218,14 @@ async fn of_signal(
         .filter(|delete| delete.tenant == tenant.as_str() && delete.model_signal() == Ok(signal))
         .cloned()
         .collect();
-    let mut view = View { signal, blocks, tails: Vec::new(), deletes, missing: Vec::new(), as_of };
+    let mut view = View {
+        signal,
+        blocks,
+        tails: Vec::new(),
+        deletes,
+        missing: Vec::new(),
+        as_of,
+    };
     for described in try_join_all(partitions).await? {
         match described {
             Described::Empty => {}
@@ -198,20 +253,34 @@ async fn describe(
 ) -> Result<Described, RpcError> {
     let watermark = partition.watermark;
     let tenant = tenant.as_str().to_owned();
-    let request = v1::DescribeTailRequest { partition: partition.name.clone(), tenant, watermark, is_live: false };
+    let request = v1::DescribeTailRequest {
+        partition: partition.name.clone(),
+        tenant,
+        watermark,
+        is_live: false,
+    };
     let asking = async {
         let leader = directory.leader_of(&partition.name)?;
         let answer = leader.describe_tail(request.clone()).await?;
         Ok::<_, RpcError>((leader, answer))
     };
     let answered = seam::timeout(patience, asking).await;
-    let answered = answered.unwrap_or_else(|_| Err(RpcError::timeout(format!("no answer within {patience:?}"))));
+    let answered = answered
+        .unwrap_or_else(|_| Err(RpcError::timeout(format!("no answer within {patience:?}"))));
     match answered {
-        Ok((leader, v1::DescribeTailResponse { through, rows: Some(rows) }))
-            if rows.items > 0 && through > watermark =>
-        {
-            Ok(Described::Tail(Tail { partition: partition.name.clone(), watermark, through, rows, leader }))
-        }
+        Ok((
+            leader,
+            v1::DescribeTailResponse {
+                through,
+                rows: Some(rows),
+            },
+        )) if rows.items > 0 && through > watermark => Ok(Described::Tail(Tail {
+            partition: partition.name.clone(),
+            watermark,
+            through,
+            rows,
+            leader,
+        })),
         Ok(_) => Ok(Described::Empty),
         Err(error) if error.is_retryable() => {
             tracing::warn!(partition = partition.name, %error, "a query leaves out a tail");
@@ -259,16 +328,24 @@ impl AttributeKinds {
         self
     }
 
-    /// Returns the kinds of an attribute's values, or `None` if it is certain that no record has the attribute.
+    /// Returns the kinds of an attribute's values, or `None` if it is certain that no record has
+    /// the attribute.
     pub(crate) fn of(&self, scope: AttributeScope, key: &str) -> Option<u32> {
         match scope {
             AttributeScope::Any => {
-                let (record, resource) = (self.of(AttributeScope::Record, key), self.of(AttributeScope::Resource, key));
+                let (record, resource) = (
+                    self.of(AttributeScope::Record, key),
+                    self.of(AttributeScope::Resource, key),
+                );
                 record.map_or(resource, |kinds| Some(kinds | resource.unwrap_or(0)))
             }
             scope => {
                 let place = (scope, key.to_owned());
-                let unlisted = self.listed_to.as_ref().is_some_and(|to| place > *to).then_some(EVERY_KIND);
+                let unlisted = self
+                    .listed_to
+                    .as_ref()
+                    .is_some_and(|to| place > *to)
+                    .then_some(EVERY_KIND);
                 let known = self.known.get(&place).copied();
                 known.map_or(unlisted, |kinds| Some(kinds | unlisted.unwrap_or(0)))
             }
@@ -293,15 +370,24 @@ mod tests {
     fn what_is_not_listed_is_text_that_no_index_holds() {
         let mut kinds = AttributeKinds::default();
         for key in ["a", "z"] {
-            kinds.known.insert((AttributeScope::Record, key.to_owned()), Kind::Str.bit());
+            kinds
+                .known
+                .insert((AttributeScope::Record, key.to_owned()), Kind::Str.bit());
         }
         kinds.listed_to = Some((AttributeScope::Record, "b".to_owned()));
         let mut parsed =
-            statement::parse("SELECT attributes['a'], attributes['c'], attributes['z'] FROM logs").unwrap();
+            statement::parse("SELECT attributes['a'], attributes['c'], attributes['z'] FROM logs")
+                .unwrap();
         let mentions = Mentions::of(statement::inner_mut(&mut parsed).unwrap());
         let columns = table::attribute_columns(&mentions, Signal::Logs, &kinds);
-        let found: Vec<_> = columns.iter().map(|c| (c.field(Signal::Logs).data_type().clone(), c.indexed)).collect();
+        let found: Vec<_> = columns
+            .iter()
+            .map(|c| (c.field(Signal::Logs).data_type().clone(), c.indexed))
+            .collect();
         let text = arrow_schema::DataType::Utf8;
-        assert_eq!(found, [(text.clone(), true), (text.clone(), false), (text, false)]);
+        assert_eq!(
+            found,
+            [(text.clone(), true), (text.clone(), false), (text, false)]
+        );
     }
 }

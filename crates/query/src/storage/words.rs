@@ -1,5 +1,5 @@
-//! Extracts the words of texts and patterns, for lookups in the token index. Letters next to a wildcard do not count as
-//! a word, because the word may continue in the text.
+//! Extracts the words of texts and patterns, for lookups in the token index. Letters next to a
+//! wildcard do not count as a word, because the word may continue in the text.
 
 use bonghwa_block::tokens;
 
@@ -26,7 +26,8 @@ pub(crate) fn of_pattern(pattern: &str, escape: char) -> Vec<String> {
     let mut chars = pattern.chars();
     while let Some(c) = chars.next() {
         match c {
-            // Implementations disagree about an escape before an ordinary character, so end the literal here.
+            // Implementations disagree about an escape before an ordinary character, so end the
+            // literal here.
             c if c == escape => match chars.next() {
                 Some(next @ ('%' | '_')) => part.push(next),
                 Some(next) if next == escape => part.push(next),

@@ -28,7 +28,9 @@ impl Sink for Newest {
         let mut oldest = self.oldest();
         // Tails and flushed blocks have the newest spans last.
         for (row, &time) in spans.times.iter().enumerate().rev() {
-            let Some(id) = (time >= oldest).then(|| spans.trace_id(row)).filter(|id| self.times.get(id) < Some(&time))
+            let Some(id) = (time >= oldest)
+                .then(|| spans.trace_id(row))
+                .filter(|id| self.times.get(id) < Some(&time))
             else {
                 continue;
             };
@@ -47,7 +49,10 @@ impl Sink for Newest {
     }
 
     fn oldest(&self) -> i64 {
-        self.ordered.first().filter(|_| self.ordered.len() >= self.limit).map_or(i64::MIN, |(time, _)| *time)
+        self.ordered
+            .first()
+            .filter(|_| self.ordered.len() >= self.limit)
+            .map_or(i64::MIN, |(time, _)| *time)
     }
 }
 
@@ -62,28 +67,55 @@ struct All {
 impl Sink for All {
     fn take(&mut self, spans: &Spans<'_>) -> Result<Vec<(usize, usize)>, QueryError> {
         let before = self.ids.len();
-        let new = spans.rows().map(|row| spans.trace_id(row)).filter(|id| self.known.insert(*id));
-        self.ids.extend(new.take(self.limit.saturating_add(1) - before));
-        self.charge.add(ID_BYTES * (self.ids.len() - before)).map(|()| Vec::new())
+        let new = spans
+            .rows()
+            .map(|row| spans.trace_id(row))
+            .filter(|id| self.known.insert(*id));
+        self.ids
+            .extend(new.take(self.limit.saturating_add(1) - before));
+        self.charge
+            .add(ID_BYTES * (self.ids.len() - before))
+            .map(|()| Vec::new())
     }
 
     fn oldest(&self) -> i64 {
-        if self.ids.len() > self.limit { i64::MAX } else { i64::MIN }
+        if self.ids.len() > self.limit {
+            i64::MAX
+        } else {
+            i64::MIN
+        }
     }
 }
 
 impl Store<'_> {
-    /// Returns the `limit` traces with the newest wanted spans, each after the start of that span, oldest first.
-    pub async fn newest_traces(&self, wanted: Wanted<'_>, limit: usize) -> Result<Vec<(i64, u128)>, QueryError> {
-        let newest = Arc::new(Mutex::new(Newest { limit, ..Newest::default() }));
+    /// Returns the `limit` traces with the newest wanted spans, each after the start of that span,
+    /// oldest first.
+    pub async fn newest_traces(
+        &self,
+        wanted: Wanted<'_>,
+        limit: usize,
+    ) -> Result<Vec<(i64, u128)>, QueryError> {
+        let newest = Arc::new(Mutex::new(Newest {
+            limit,
+            ..Newest::default()
+        }));
         self.scan(wanted, newest.clone()).await?;
         Ok(newest.lock().ordered.iter().copied().collect())
     }
 
-    /// Returns all traces with a wanted span in the order of storage, or `None` if there are more than `limit`.
-    pub async fn all_traces(&self, wanted: Wanted<'_>, limit: usize) -> Result<Option<Vec<u128>>, QueryError> {
-        let all =
-            Arc::new(Mutex::new(All { limit, known: HashSet::default(), ids: Vec::new(), charge: self.charge() }));
+    /// Returns all traces with a wanted span in the order of storage, or `None` if there are more
+    /// than `limit`.
+    pub async fn all_traces(
+        &self,
+        wanted: Wanted<'_>,
+        limit: usize,
+    ) -> Result<Option<Vec<u128>>, QueryError> {
+        let all = Arc::new(Mutex::new(All {
+            limit,
+            known: HashSet::default(),
+            ids: Vec::new(),
+            charge: self.charge(),
+        }));
         self.scan(wanted, all.clone()).await?;
         Ok(Some(std::mem::take(&mut all.lock().ids)).filter(|ids| ids.len() <= limit))
     }

@@ -29,7 +29,8 @@ pub(super) enum Source {
     Text(usize),
     Keyword(usize),
     Duration(usize),
-    /// An attribute in the first of these JSON objects that has it. Arrays and mixed types are read this way.
+    /// An attribute in the first of these JSON objects that has it. Arrays and mixed types are read
+    /// this way.
     Member(Vec<usize>, String),
     /// A field of each event or link in a JSON array.
     Each(usize, Field),
@@ -44,7 +45,11 @@ impl Columns {
             preferred: Expr::TRUE,
         };
         for (at, field) in fields.iter().enumerate() {
-            let source = if is_read(at) { columns.source(field, kinds) } else { Source::Nil };
+            let source = if is_read(at) {
+                columns.source(field, kinds)
+            } else {
+                Source::Nil
+            };
             columns.sources.push(source);
         }
         columns
@@ -52,8 +57,9 @@ impl Columns {
 
     /// Returns the positions of the columns of the fields that `is_read` accepts.
     pub fn of(&self, is_read: impl Fn(usize) -> bool) -> Vec<usize> {
-        let columns =
-            (0..self.sources.len()).filter(|field| is_read(*field)).flat_map(|field| match &self.sources[field] {
+        let columns = (0..self.sources.len())
+            .filter(|field| is_read(*field))
+            .flat_map(|field| match &self.sources[field] {
                 Source::Nil => Vec::new(),
                 Source::Each(at, Field::Intrinsic(Intrinsic::EventTime)) => vec![TIME, *at],
                 Source::Member(objects, _) => objects.clone(),
@@ -67,10 +73,13 @@ impl Columns {
     }
 
     fn add(&mut self, column: Column) -> usize {
-        self.stored.iter().position(|known| *known == column).unwrap_or_else(|| {
-            self.stored.push(column);
-            self.stored.len() - 1
-        })
+        self.stored
+            .iter()
+            .position(|known| *known == column)
+            .unwrap_or_else(|| {
+                self.stored.push(column);
+                self.stored.len() - 1
+            })
     }
 
     fn source(&mut self, field: &Field, kinds: &AttributeKinds) -> Source {
@@ -96,7 +105,9 @@ impl Columns {
             // These fields follow from the whole trace.
             Own(_) | Field::Parent(_) => Source::Nil,
             Attributes(scope) => Source::Text(base(objects(*scope)[0])),
-            Attribute(Scope::Resource, key) if key == "service.name" => Source::Text(base("service_name")),
+            Attribute(Scope::Resource, key) if key == "service.name" => {
+                Source::Text(base("service_name"))
+            }
             Attribute(scope, key) => self.attribute(*scope, key, kinds),
         }
     }
@@ -107,15 +118,27 @@ impl Columns {
             Scope::Resource => AttributeScope::Resource,
             _ => AttributeScope::Any,
         };
-        let is_plain = |kinds| [Kind::Str, Kind::Int, Kind::Double, Kind::Bool].map(Kind::bit).contains(&kinds);
+        let is_plain = |kinds| {
+            [Kind::Str, Kind::Int, Kind::Double, Kind::Bool]
+                .map(Kind::bit)
+                .contains(&kinds)
+        };
         match (owner != Scope::Instrumentation).then(|| kinds.of(scope, key)) {
             Some(None) => Source::Nil,
-            Some(Some(kinds)) if is_plain(kinds) => Source::Attribute(self.add(Column::Attribute {
-                scope,
-                key: key.into(),
-                value_type: bonghwa_block::value_type(kinds),
-            })),
-            _ => Source::Member(objects(owner).iter().map(|name| self.add(Column::Base(name))).collect(), key.into()),
+            Some(Some(kinds)) if is_plain(kinds) => {
+                Source::Attribute(self.add(Column::Attribute {
+                    scope,
+                    key: key.into(),
+                    value_type: bonghwa_block::value_type(kinds),
+                }))
+            }
+            _ => Source::Member(
+                objects(owner)
+                    .iter()
+                    .map(|name| self.add(Column::Base(name)))
+                    .collect(),
+                key.into(),
+            ),
         }
     }
 
@@ -123,9 +146,10 @@ impl Columns {
     pub fn push_down(&self, filter: &Expr, predicate: &mut Predicate) {
         for (field, op, value) in filter.conditions().into_iter().filter_map(Expr::comparison) {
             let column = match self.sources[field] {
-                Source::Attribute(at) | Source::Text(at) | Source::Keyword(at) | Source::Duration(at) => {
-                    &self.stored[at]
-                }
+                Source::Attribute(at)
+                | Source::Text(at)
+                | Source::Keyword(at)
+                | Source::Duration(at) => &self.stored[at],
                 Source::Nil => return predicate.services = Some(Vec::new()),
                 Source::Member(..) | Source::Each(..) => continue,
             };
@@ -136,18 +160,44 @@ impl Columns {
                 _ => continue,
             };
             let is_text = op == Op::Eq && matches!(value, Value::Text(_) | Value::Keyword(_));
-            let mut compare = |value| predicate.comparisons.push(Comparison { column: column.clone(), op, value });
-            match (column, value.integer(), Some(value.to_string()).filter(|text| is_text && !text.is_empty())) {
+            let mut compare = |value| {
+                predicate.comparisons.push(Comparison {
+                    column: column.clone(),
+                    op,
+                    value,
+                })
+            };
+            match (
+                column,
+                value.integer(),
+                Some(value.to_string()).filter(|text| is_text && !text.is_empty()),
+            ) {
                 (
-                    Column::Base("duration_ns") | Column::Attribute { value_type: ValueType::Int64, .. },
+                    Column::Base("duration_ns")
+                    | Column::Attribute {
+                        value_type: ValueType::Int64,
+                        ..
+                    },
                     Some(number @ 1..),
                     _,
                 ) => {
                     compare(Scalar::Int64(number));
                 }
-                (Column::Base("service_name"), _, Some(service)) => predicate.services = Some(vec![service]),
-                (Column::Base("trace_id"), _, Some(id)) => predicate.trace_ids = Some(vec![id_of(&id).to_be_bytes()]),
-                (Column::Base(_) | Column::Attribute { value_type: ValueType::String, .. }, _, Some(text)) => {
+                (Column::Base("service_name"), _, Some(service)) => {
+                    predicate.services = Some(vec![service])
+                }
+                (Column::Base("trace_id"), _, Some(id)) => {
+                    predicate.trace_ids = Some(vec![id_of(&id).to_be_bytes()])
+                }
+                (
+                    Column::Base(_)
+                    | Column::Attribute {
+                        value_type: ValueType::String,
+                        ..
+                    },
+                    _,
+                    Some(text),
+                ) => {
                     compare(Scalar::String(text));
                 }
                 _ => {}

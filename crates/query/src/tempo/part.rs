@@ -1,4 +1,5 @@
-//! Filters one part of a scan. Each column of a block is loaded only for the spans that met the earlier conditions.
+//! Filters one part of a scan. Each column of a block is loaded only for the spans that met the
+//! earlier conditions.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -20,7 +21,8 @@ use crate::range::evaluate::stopped;
 use crate::storage::plan::{TablePlan, Unit};
 use crate::{QueryError, storage};
 
-/// The approximate size of all columns of a part, in bytes. Each part decodes the dictionaries of its row group again.
+/// The approximate size of all columns of a part, in bytes. Each part decodes the dictionaries of
+/// its row group again.
 const PART_BYTES: usize = 8 << 20;
 /// Small batches of a tail are joined up to this many bytes.
 const BATCH_BYTES: usize = 1 << 19;
@@ -30,15 +32,19 @@ pub(super) struct Part {
     scan: Arc<Scan>,
     plan: Arc<TablePlan>,
     unit: Arc<Unit>,
-    /// The granules, each with the range of its start times. The list is empty for a tail, and for a block with deleted
-    /// spans. Those two deliver all columns at once.
+    /// The granules, each with the range of its start times. The list is empty for a tail, and for
+    /// a block with deleted spans. Those two deliver all columns at once.
     granules: Vec<(RowRange, RangeInclusive<i64>)>,
     table: Table,
     charge: Charge,
 }
 
 fn reader(unit: &Unit) -> Option<&BlockReader> {
-    if let Unit::Block(block) = unit { block.reader() } else { None }
+    if let Unit::Block(block) = unit {
+        block.reader()
+    } else {
+        None
+    }
 }
 
 impl Part {
@@ -57,19 +63,44 @@ impl Part {
                     charge,
                 });
             };
-            let (Unit::Block(block), Some(reader), false) = (&**unit, reader(unit), unit.may_hold_deleted()) else {
+            let (Unit::Block(block), Some(reader), false) =
+                (&**unit, reader(unit), unit.may_hold_deleted())
+            else {
                 add(Vec::new());
                 continue;
             };
-            let timed = |rows: &RowRange| (rows.clone(), reader.time_of(rows).unwrap_or(unit.time().0..=unit.time().1));
-            for group in block.granules().unwrap_or_default().chunk_by(|a, b| a.row_group == b.row_group) {
-                let bytes = reader.row_bytes(&plan.request.tenant, &plan.request.columns, group[0].row_group)?;
+            let timed = |rows: &RowRange| {
+                (
+                    rows.clone(),
+                    reader
+                        .time_of(rows)
+                        .unwrap_or(unit.time().0..=unit.time().1),
+                )
+            };
+            for group in block
+                .granules()
+                .unwrap_or_default()
+                .chunk_by(|a, b| a.row_group == b.row_group)
+            {
+                let bytes = reader.row_bytes(
+                    &plan.request.tenant,
+                    &plan.request.columns,
+                    group[0].row_group,
+                )?;
                 let together = PART_BYTES.div_ceil(bytes.max(1) * group[0].rows.len());
-                group.chunks(together).for_each(|some| add(some.iter().map(timed).collect()));
+                group
+                    .chunks(together)
+                    .for_each(|some| add(some.iter().map(timed).collect()));
             }
         }
         parts.sort_by_cached_key(|part| {
-            Reverse(part.granules.iter().map(|(_, time)| *time.end()).max().unwrap_or(part.unit.time().1))
+            Reverse(
+                part.granules
+                    .iter()
+                    .map(|(_, time)| *time.end())
+                    .max()
+                    .unwrap_or(part.unit.time().1),
+            )
         });
         Ok(parts)
     }
@@ -79,12 +110,17 @@ impl Part {
             return self.read_batches().await;
         }
         let wanted = self.scan.time();
-        self.granules.retain(|(_, time)| time.end() >= wanted.start());
         self.granules
+            .retain(|(_, time)| time.end() >= wanted.start());
+        self.granules.iter().for_each(|(range, _)| {
+            self.table
+                .numbers
+                .extend(range.rows.start as u32..range.rows.end as u32)
+        });
+        let is_inside = self
+            .granules
             .iter()
-            .for_each(|(range, _)| self.table.numbers.extend(range.rows.start as u32..range.rows.end as u32));
-        let is_inside =
-            self.granules.iter().all(|(_, time)| wanted.contains(time.start()) && wanted.contains(time.end()));
+            .all(|(_, time)| wanted.contains(time.start()) && wanted.contains(time.end()));
         self.deliver(is_inside).await
     }
 
@@ -93,7 +129,12 @@ impl Part {
         while self.unit.time().1 >= *self.scan.time().start() {
             let stream = match &mut stream {
                 Some(stream) => stream,
-                None => stream.insert(storage::scan::open(&self.plan, &self.unit).await.map_err(failed)?.fuse()),
+                None => stream.insert(
+                    storage::scan::open(&self.plan, &self.unit)
+                        .await
+                        .map_err(failed)?
+                        .fuse(),
+                ),
             };
             let (mut batches, mut bytes) = (Vec::new(), 0);
             while bytes < BATCH_BYTES
@@ -103,48 +144,70 @@ impl Part {
                 batches.push(batch);
             }
             let Some(first) = batches.first() else { break };
-            let batch =
-                concat_batches(&first.schema(), &batches).map_err(|error| QueryError::Internal(error.to_string()))?;
-            let columns = self.scan.columns.stored.iter().cloned().zip(batch.columns().to_vec()).collect();
-            self.table = Table { numbers: (0..batch.num_rows() as u32).collect(), columns };
+            let batch = concat_batches(&first.schema(), &batches)
+                .map_err(|error| QueryError::Internal(error.to_string()))?;
+            let columns = self
+                .scan
+                .columns
+                .stored
+                .iter()
+                .cloned()
+                .zip(batch.columns().to_vec())
+                .collect();
+            self.table = Table {
+                numbers: (0..batch.num_rows() as u32).collect(),
+                columns,
+            };
             self.deliver(false).await?;
         }
         Ok(())
     }
 
-    /// Filters the spans of the table, and gives the rest to the sink. `is_inside` says that all are in the time range.
+    /// Filters the spans of the table, and gives the rest to the sink. `is_inside` says that all
+    /// are in the time range.
     async fn deliver(&mut self, is_inside: bool) -> Result<(), QueryError> {
         let scan = self.scan.clone();
         scan.inspected.fetch_add(self.table.rows() as u64, Relaxed);
         for condition in scan.filter.conditions() {
             let condition = condition.clone();
-            let columns = scan.columns.of(|field| condition.reads(&|own| own == field));
-            self.narrow(&columns, move |scan, spans| spans.meet(&condition, &scan.lifetime)).await?;
+            let columns = scan
+                .columns
+                .of(|field| condition.reads(&|own| own == field));
+            self.narrow(&columns, move |scan, spans| {
+                spans.meet(&condition, &scan.lifetime)
+            })
+            .await?;
         }
         if let Some(ids) = scan.trace_ids.clone() {
             self.narrow(&[TRACE_ID], move |_, spans| {
-                Ok(spans.rows().map(|row| ids.contains(&spans.trace_id(row))).collect())
+                Ok(spans
+                    .rows()
+                    .map(|row| ids.contains(&spans.trace_id(row)))
+                    .collect())
             })
             .await?;
         }
         if !is_inside {
             let time = scan.time();
-            self.narrow(&[TIME], move |_, spans| Ok(spans.times.iter().map(|own| time.contains(own)).collect()))
-                .await?;
+            self.narrow(&[TIME], move |_, spans| {
+                Ok(spans.times.iter().map(|own| time.contains(own)).collect())
+            })
+            .await?;
         }
         let take = |scan: &Scan, table: &mut Table| {
-            let (tagged, mut kept) =
-                (scan.sink.lock().take(&Spans::new(&scan.columns, table))?, vec![false; table.rows()]);
+            let (tagged, mut kept) = (
+                scan.sink.lock().take(&Spans::new(&scan.columns, table))?,
+                vec![false; table.rows()],
+            );
             tagged.iter().for_each(|(row, _)| kept[*row] = true);
             Ok(table.retain(kept).map(|()| tagged)?)
         };
         let tagged = self.then(&scan.of_sink, take).await?;
         let identify = move |scan: &Scan, table: &mut Table| {
             let (spans, mut sink) = (Spans::new(&scan.columns, table), scan.sink.lock());
-            spans
-                .rows()
-                .zip(tagged)
-                .for_each(|(row, (_, tag))| sink.identify(tag, spans.times[row], spans.trace_id(row)));
+            spans.rows().zip(tagged).for_each(|(row, (_, tag))| {
+                sink.identify(tag, spans.times[row], spans.trace_id(row))
+            });
             Ok(())
         };
         self.then(&[TRACE_ID], identify).await
@@ -156,10 +219,14 @@ impl Part {
         columns: &[usize],
         test: impl FnOnce(&Scan, &Spans<'_>) -> Result<Vec<bool>, QueryError> + Send + 'static,
     ) -> Result<(), QueryError> {
-        self.then(columns, |scan, table| Ok(table.retain(test(scan, &Spans::new(&scan.columns, table))?)?)).await
+        self.then(columns, |scan, table| {
+            Ok(table.retain(test(scan, &Spans::new(&scan.columns, table))?)?)
+        })
+        .await
     }
 
-    /// Loads columns, and then processes the table on another thread. Does nothing if no span is left.
+    /// Loads columns, and then processes the table on another thread. Does nothing if no span is
+    /// left.
     async fn then<T: Default + Send + 'static>(
         &mut self,
         columns: &[usize],
@@ -170,16 +237,28 @@ impl Part {
         }
         self.scan.lifetime.check()?;
         let (scan, mut table) = (self.scan.clone(), std::mem::take(&mut self.table));
-        let mut missing =
-            Vec::from_iter(BTreeSet::from_iter(columns).into_iter().map(|at| scan.columns.stored[*at].clone()));
+        let mut missing = Vec::from_iter(
+            BTreeSet::from_iter(columns)
+                .into_iter()
+                .map(|at| scan.columns.stored[*at].clone()),
+        );
         missing.retain(|column| table.get(column).is_none());
         if let Some(reader) = reader(&self.unit).filter(|_| !missing.is_empty()) {
             let ranges = table.ranges(self.granules[0].0.row_group);
-            let arrays = reader.read_columns(&self.plan.request.tenant, &missing, &ranges).await?;
-            self.charge.add(arrays.iter().map(|array| array.get_buffer_memory_size()).sum())?;
+            let arrays = reader
+                .read_columns(&self.plan.request.tenant, &missing, &ranges)
+                .await?;
+            self.charge.add(
+                arrays
+                    .iter()
+                    .map(|array| array.get_buffer_memory_size())
+                    .sum(),
+            )?;
             table.columns.extend(missing.into_iter().zip(arrays));
         }
-        let (result, table) = seam::blocking(move || (work(&scan, &mut table), table)).await.ok_or_else(stopped)?;
+        let (result, table) = seam::blocking(move || (work(&scan, &mut table), table))
+            .await
+            .ok_or_else(stopped)?;
         self.table = table;
         result
     }

@@ -43,12 +43,14 @@ pub(super) trait Sink: Send + 'static {
         true
     }
 
-    /// Returns the filter that orders the events and links of a span, if it differs from the filter of the scan.
+    /// Returns the filter that orders the events and links of a span, if it differs from the filter
+    /// of the scan.
     fn preferred(&self) -> Option<Expr> {
         None
     }
 
-    /// Takes spans. A sink that needs only a few trace ids returns their rows, sorted, each with a tag of its choice.
+    /// Takes spans. A sink that needs only a few trace ids returns their rows, sorted, each with a
+    /// tag of its choice.
     fn take(&mut self, spans: &Spans<'_>) -> Result<Vec<(usize, usize)>, QueryError>;
 
     /// Takes the start and the trace id of a span that [`Sink::take`] has tagged.
@@ -96,9 +98,16 @@ pub(super) struct Scan {
 
 impl Engine {
     pub(super) fn spans_in<'a>(&self, views: &'a Views, lifetime: &'a Arc<Lifetime>) -> Store<'a> {
-        let tenants =
-            views.iter().filter_map(|(source, views)| Some((source, &**views.get(&Signal::Traces)?))).collect();
-        Store { tenants, lifetime, bounds: self.bounds(), inspected: Arc::default() }
+        let tenants = views
+            .iter()
+            .filter_map(|(source, views)| Some((source, &**views.get(&Signal::Traces)?)))
+            .collect();
+        Store {
+            tenants,
+            lifetime,
+            bounds: self.bounds(),
+            inspected: Arc::default(),
+        }
     }
 }
 
@@ -107,40 +116,93 @@ impl Store<'_> {
         Charge::new(self.lifetime, self.bounds)
     }
 
-    pub async fn scan(&self, wanted: Wanted<'_>, sink: Arc<Mutex<dyn Sink>>) -> Result<(), QueryError> {
-        let Wanted { fields, filter, time, trace_ids } = wanted;
-        let kinds =
-            self.tenants.iter().fold(AttributeKinds::default(), |all, (_, view)| all.and(view.attribute_kinds()));
-        let mut columns = Columns::new(fields, |at| sink.lock().reads(at) || filter.reads(&|own| own == at), &kinds);
+    pub async fn scan(
+        &self,
+        wanted: Wanted<'_>,
+        sink: Arc<Mutex<dyn Sink>>,
+    ) -> Result<(), QueryError> {
+        let Wanted {
+            fields,
+            filter,
+            time,
+            trace_ids,
+        } = wanted;
+        let kinds = self
+            .tenants
+            .iter()
+            .fold(AttributeKinds::default(), |all, (_, view)| {
+                all.and(view.attribute_kinds())
+            });
+        let mut columns = Columns::new(
+            fields,
+            |at| sink.lock().reads(at) || filter.reads(&|own| own == at),
+            &kinds,
+        );
         columns.preferred = sink.lock().preferred().unwrap_or_else(|| filter.clone());
         let mut of_sink = columns.of(|at| sink.lock().reads(at));
-        of_sink.extend(sink.lock().reads_trace_ids().then_some(TRACE_ID).into_iter().chain([TIME]));
+        of_sink.extend(
+            sink.lock()
+                .reads_trace_ids()
+                .then_some(TRACE_ID)
+                .into_iter()
+                .chain([TIME]),
+        );
         let mut ids = trace_ids
             .as_ref()
             .filter(|ids| ids.len() <= MAX_PRUNING_IDS)
             .map(|ids| Vec::from_iter(ids.iter().map(|id| id.to_be_bytes())));
-        ids.iter_mut().for_each(|ids| ids.sort_unstable_by_key(|id| u128::from_be_bytes(*id)));
-        let mut predicate = Predicate { trace_ids: ids, ..Default::default() };
+        ids.iter_mut()
+            .for_each(|ids| ids.sort_unstable_by_key(|id| u128::from_be_bytes(*id)));
+        let mut predicate = Predicate {
+            trace_ids: ids,
+            ..Default::default()
+        };
         columns.push_down(&filter, &mut predicate);
-        let (lifetime, bounds, inspected) = (self.lifetime.clone(), self.bounds, self.inspected.clone());
-        let scan = Arc::new(Scan { columns, of_sink, filter, time, trace_ids, sink, lifetime, bounds, inspected });
-        // Tails come first, before their leaders release them. A leader compares each span with each id, so it gets only
-        // short lists.
+        let (lifetime, bounds, inspected) =
+            (self.lifetime.clone(), self.bounds, self.inspected.clone());
+        let scan = Arc::new(Scan {
+            columns,
+            of_sink,
+            filter,
+            time,
+            trace_ids,
+            sink,
+            lifetime,
+            bounds,
+            inspected,
+        });
+        // Tails come first, before their leaders release them. A leader compares each span with
+        // each id, so it gets only short lists.
         let mut of_tails = predicate.clone();
-        of_tails.trace_ids.take_if(|ids| ids.len() > Predicate::MANY_TRACE_IDS);
+        of_tails
+            .trace_ids
+            .take_if(|ids| ids.len() > Predicate::MANY_TRACE_IDS);
         for (source, view) in &self.tenants {
-            scan.read(source, View { tails: view.tails.clone(), ..View::empty(Signal::Traces) }, &of_tails).await?;
+            scan.read(
+                source,
+                View {
+                    tails: view.tails.clone(),
+                    ..View::empty(Signal::Traces)
+                },
+                &of_tails,
+            )
+            .await?;
         }
         for (source, view) in &self.tenants {
             let mut blocks = view.blocks.clone();
             blocks.retain(|block| {
-                block.rows().min_time <= *scan.time.end() && block.rows().max_time >= *scan.time.start()
+                block.rows().min_time <= *scan.time.end()
+                    && block.rows().max_time >= *scan.time.start()
             });
             blocks.sort_by_key(|block| Reverse(block.rows().max_time));
             // The newest blocks are often enough for a search.
             let (first, rest) = blocks.split_at(blocks.len().min(2));
             for some in [first].into_iter().chain(rest.chunks(OPEN_BLOCKS)) {
-                let some = View { blocks: some.to_vec(), deletes: view.deletes.clone(), ..View::empty(Signal::Traces) };
+                let some = View {
+                    blocks: some.to_vec(),
+                    deletes: view.deletes.clone(),
+                    ..View::empty(Signal::Traces)
+                };
                 scan.read(source, some, &predicate).await?;
             }
         }
@@ -154,10 +216,21 @@ impl Scan {
         self.sink.lock().oldest().max(*self.time.start())..=*self.time.end()
     }
 
-    async fn read(self: &Arc<Self>, source: &Source, view: View, predicate: &Predicate) -> Result<(), QueryError> {
+    async fn read(
+        self: &Arc<Self>,
+        source: &Source,
+        view: View,
+        predicate: &Predicate,
+    ) -> Result<(), QueryError> {
         let (min_time, max_time) = self.time().into_inner();
-        let predicate = Predicate { min_time, max_time, ..predicate.clone() };
-        let plan = Arc::new(plan::plan(source, &view, self.columns.stored.clone(), predicate, true).await?);
+        let predicate = Predicate {
+            min_time,
+            max_time,
+            ..predicate.clone()
+        };
+        let plan = Arc::new(
+            plan::plan(source, &view, self.columns.stored.clone(), predicate, true).await?,
+        );
         let mut running = FuturesUnordered::new();
         for part in Part::all(self, &plan)? {
             if running.len() >= (2 * self.bounds.tasks).min(8) {

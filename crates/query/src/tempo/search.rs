@@ -79,47 +79,81 @@ impl Engine {
         tenants: &TenantSet,
         search: TraceSearch,
     ) -> BoxFuture<'_, Result<MetricsAnswer<FoundTraces>, QueryError>> {
-        self.ask(tenants.clone(), Duration::MAX, move |engine, tenants, missing, lifetime| {
-            let search = search.clone();
-            Box::pin(async move {
-                let views = engine.views(&tenants, &[Signal::Traces].into(), &lifetime).await?;
-                missing.note(&views);
-                let store = engine.spans_in(&views, &lifetime);
-                let best = Arc::new(Mutex::new(Best {
-                    search: search.clone(),
-                    traces: BTreeMap::new(),
-                    charge: store.charge(),
-                }));
-                let is_cut = store.each_trace(&search.query, search.time, best.clone()).await?;
-                let traces =
-                    std::mem::take(&mut best.lock().traces).into_values().rev().map(|(trace, _)| trace).collect();
-                Ok(FoundTraces { traces, inspected_spans: store.inspected.load(Relaxed), is_cut })
-            })
-        })
+        self.ask(
+            tenants.clone(),
+            Duration::MAX,
+            move |engine, tenants, missing, lifetime| {
+                let search = search.clone();
+                Box::pin(async move {
+                    let views = engine
+                        .views(&tenants, &[Signal::Traces].into(), &lifetime)
+                        .await?;
+                    missing.note(&views);
+                    let store = engine.spans_in(&views, &lifetime);
+                    let best = Arc::new(Mutex::new(Best {
+                        search: search.clone(),
+                        traces: BTreeMap::new(),
+                        charge: store.charge(),
+                    }));
+                    let is_cut = store
+                        .each_trace(&search.query, search.time, best.clone())
+                        .await?;
+                    let traces = std::mem::take(&mut best.lock().traces)
+                        .into_values()
+                        .rev()
+                        .map(|(trace, _)| trace)
+                        .collect();
+                    Ok(FoundTraces {
+                        traces,
+                        inspected_spans: store.inspected.load(Relaxed),
+                        is_cut,
+                    })
+                })
+            },
+        )
     }
 }
 
 impl Best {
     /// Returns the sort key that a trace must beat, once the limit is reached.
     fn worst(&self) -> Option<(i64, i64, u128)> {
-        self.traces.keys().next().copied().filter(|_| self.traces.len() >= self.search.limit)
+        self.traces
+            .keys()
+            .next()
+            .copied()
+            .filter(|_| self.traces.len() >= self.search.limit)
     }
 
     fn summary(&self, id: u128, trace: &Trace, sets: Vec<Spanset>) -> FoundTrace {
-        let (fields, mut services) = (&self.search.query.fields, BTreeMap::<String, (usize, usize)>::new());
+        let (fields, mut services) = (
+            &self.search.query.fields,
+            BTreeMap::<String, (usize, usize)>::new(),
+        );
         for span in &trace.spans {
             let (spans, errors) = services.entry(span.service.to_string()).or_default();
             (*spans, *errors) = (*spans + 1, *errors + usize::from(span.is_error));
         }
         let shown = |at: &usize| {
-            let values = (0..fields.len()).map(|field| trace.value(fields, *at, field).owned()).collect();
-            Span { values, ..trace.spans[*at].clone() }
+            let values = (0..fields.len())
+                .map(|field| trace.value(fields, *at, field).owned())
+                .collect();
+            Span {
+                values,
+                ..trace.spans[*at].clone()
+            }
         };
         let with_spans = |set: Spanset| {
-            let spans = set.spans.iter().take(self.search.spans_per_set).map(shown).collect();
+            let spans = set
+                .spans
+                .iter()
+                .take(self.search.spans_per_set)
+                .map(shown)
+                .collect();
             (set, spans)
         };
-        let root = trace.root().map(|root| (root.service.to_string(), root.name.to_string()));
+        let root = trace
+            .root()
+            .map(|root| (root.service.to_string(), root.name.to_string()));
         FoundTrace {
             id,
             root,
@@ -136,20 +170,38 @@ impl TraceSink for Best {
         let rank = match self.search.order {
             TraceOrder::Newest => 0,
             TraceOrder::Slowest => trace.duration,
-            TraceOrder::MostErrors => trace.spans.iter().filter(|span| span.is_error).count() as i64,
+            TraceOrder::MostErrors => {
+                trace.spans.iter().filter(|span| span.is_error).count() as i64
+            }
         };
         let key = (rank, trace.start, id);
-        let sets = if Some(key) > self.worst() { self.search.query.spansets(trace) } else { Vec::new() };
+        let sets = if Some(key) > self.worst() {
+            self.search.query.spansets(trace)
+        } else {
+            Vec::new()
+        };
         if sets.is_empty() {
             return Ok(());
         }
         let found = self.summary(id, trace, sets);
         // The answer's JSON tree takes far more memory than the spans.
         let spans = found.spansets.iter().flat_map(|(_, spans)| spans);
-        let of_sets =
-            found.spansets.iter().flat_map(|(set, _)| &set.attributes).map(|(key, value)| key.len() + value.bytes());
-        let of_spans = spans.flat_map(|span| span.values.iter().map(Value::bytes).chain([span.name.len()]));
-        let bytes = 4_096 + of_sets.chain(of_spans).map(|bytes| 1_024 + 3 * bytes).sum::<usize>();
+        let of_sets = found
+            .spansets
+            .iter()
+            .flat_map(|(set, _)| &set.attributes)
+            .map(|(key, value)| key.len() + value.bytes());
+        let of_spans = spans.flat_map(|span| {
+            span.values
+                .iter()
+                .map(Value::bytes)
+                .chain([span.name.len()])
+        });
+        let bytes = 4_096
+            + of_sets
+                .chain(of_spans)
+                .map(|bytes| 1_024 + 3 * bytes)
+                .sum::<usize>();
         if let Some((_, bytes)) = self.worst().and_then(|worst| self.traces.remove(&worst)) {
             self.charge.release(bytes);
         }

@@ -1,10 +1,12 @@
 //! Loads the whole traces that may match a query.
 //!
-//! One scan finds the ids of traces with a candidate span. Another gathers all spans of those traces from all blocks and
-//! tails. So the result does not depend on where spans are stored, or on when they arrived.
+//! One scan finds the ids of traces with a candidate span. Another gathers all spans of those
+//! traces from all blocks and tails. So the result does not depend on where spans are stored, or on
+//! when they arrived.
 //!
-//! A search for the newest traces tries a few candidates first, and then more in each round. Other queries take all
-//! candidates in the order of storage, so that the traces of one scan lie close together.
+//! A search for the newest traces tries a few candidates first, and then more in each round. Other
+//! queries take all candidates in the order of storage, so that the traces of one scan lie close
+//! together.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -34,7 +36,8 @@ const MAX_LISTED_IN_SEARCH: usize = 5_000;
 pub(super) trait TraceSink: Send + 'static {
     fn take(&mut self, id: u128, trace: &Trace) -> Result<(), QueryError>;
 
-    /// Returns how many of the newest traces may be enough. `None` means that all traces are needed.
+    /// Returns how many of the newest traces may be enough. `None` means that all traces are
+    /// needed.
     fn first_round(&self) -> Option<usize> {
         None
     }
@@ -65,13 +68,22 @@ impl Sink for Gather {
     }
 
     fn take(&mut self, spans: &Spans<'_>) -> Result<Vec<(usize, usize)>, QueryError> {
-        let [id, parent, name, duration, status, service] = std::array::from_fn(|at| self.fields + at);
+        let [id, parent, name, duration, status, service] =
+            std::array::from_fn(|at| self.fields + at);
         let classes = spans.classes(|field| [name, status, service].contains(&field));
         let text = |field, row| Arc::<str>::from(spans.value(field, row).to_string());
-        let shared =
-            |&row: &usize| (text(name, row), text(service, row), spans.value(status, row) == Value::Keyword("error"));
+        let shared = |&row: &usize| {
+            (
+                text(name, row),
+                text(service, row),
+                spans.value(status, row) == Value::Keyword("error"),
+            )
+        };
         let shared = Vec::from_iter(classes.first_rows.iter().map(shared));
-        let mut bytes = shared.iter().map(|(name, service, _)| 32 + name.len() + service.len()).sum();
+        let mut bytes = shared
+            .iter()
+            .map(|(name, service, _)| 32 + name.len() + service.len())
+            .sum();
         for (row, &start) in spans.times.iter().enumerate() {
             let trace = self.traces.entry(spans.trace_id(row)).or_default();
             if trace.len() == MAX_SPANS {
@@ -79,7 +91,8 @@ impl Sink for Gather {
                 continue;
             }
             let (name, service, is_error) = shared[classes.of_row[row] as usize].clone();
-            let values = Vec::from_iter((0..self.fields).map(|field| spans.value(field, row).owned()));
+            let values =
+                Vec::from_iter((0..self.fields).map(|field| spans.value(field, row).owned()));
             // Arranging the spans as a tree copies them once.
             bytes += 3 * size_of::<Span>() + values.iter().map(Value::bytes).sum::<usize>();
             if bytes > 1 << 20 {
@@ -87,7 +100,16 @@ impl Sink for Gather {
             }
             let (id, parent_id) = (spans.span_id(id, row), spans.span_id(parent, row));
             let duration = spans.value(duration, row).integer().unwrap_or(0);
-            trace.push(Span { id, parent_id, start, duration, name, service, is_error, values });
+            trace.push(Span {
+                id,
+                parent_id,
+                start,
+                duration,
+                name,
+                service,
+                is_error,
+                values,
+            });
         }
         self.charge.add(bytes).map(|()| Vec::new())
     }
@@ -99,38 +121,69 @@ fn around(time: &RangeInclusive<i64>) -> RangeInclusive<i64> {
 }
 
 impl Store<'_> {
-    /// Gives a sink the traces that have a candidate span in a time range. Returns whether a trace had too many spans, and
-    /// was cut.
+    /// Gives a sink the traces that have a candidate span in a time range. Returns whether a trace
+    /// had too many spans, and was cut.
     pub async fn each_trace(
         &self,
         query: &Query,
         time: RangeInclusive<i64>,
         sink: Arc<Mutex<dyn TraceSink>>,
     ) -> Result<bool, QueryError> {
-        let mut wanted = Wanted { fields: &query.fields, filter: query.candidates(), time, trace_ids: None };
-        let limit = if sink.lock().first_round().is_some() { MAX_LISTED_IN_SEARCH } else { MAX_LISTED };
+        let mut wanted = Wanted {
+            fields: &query.fields,
+            filter: query.candidates(),
+            time,
+            trace_ids: None,
+        };
+        let limit = if sink.lock().first_round().is_some() {
+            MAX_LISTED_IN_SEARCH
+        } else {
+            MAX_LISTED
+        };
         for filter in query.companions() {
-            let rare = self.all_traces(Wanted { filter, time: around(&wanted.time), ..wanted.clone() }, limit).await?;
-            wanted.trace_ids = rare.map(|ids| Arc::new(ids.into_iter().collect())).or(wanted.trace_ids);
+            let rare = self
+                .all_traces(
+                    Wanted {
+                        filter,
+                        time: around(&wanted.time),
+                        ..wanted.clone()
+                    },
+                    limit,
+                )
+                .await?;
+            wanted.trace_ids = rare
+                .map(|ids| Arc::new(ids.into_iter().collect()))
+                .or(wanted.trace_ids);
         }
-        let (mut loaded, mut is_cut, mut round) = (HashSet::default(), false, sink.lock().first_round());
+        let (mut loaded, mut is_cut, mut round) =
+            (HashSet::default(), false, sink.lock().first_round());
         while let Some(limit) = round.filter(|limit| *limit <= 2 * TOGETHER) {
             let found = self.newest_traces(wanted.clone(), limit).await?;
-            let Some(((oldest, _), (newest, _))) = found.first().zip(found.last()) else { return Ok(is_cut) };
-            let ids = found.iter().map(|(_, id)| *id).filter(|id| loaded.insert(*id)).collect();
+            let Some(((oldest, _), (newest, _))) = found.first().zip(found.last()) else {
+                return Ok(is_cut);
+            };
+            let ids = found
+                .iter()
+                .map(|(_, id)| *id)
+                .filter(|id| loaded.insert(*id))
+                .collect();
             is_cut |= self.load(query, ids, *oldest..=*newest, &sink).await?;
             if found.len() < limit || !sink.lock().wants_older(*oldest) {
                 return Ok(is_cut);
             }
             (wanted.time, round) = (*wanted.time.start()..=*oldest, Some(limit * 8));
         }
-        let (all, mut charge) = (self.all_traces(wanted.clone(), usize::MAX).await?, self.charge());
+        let (all, mut charge) = (
+            self.all_traces(wanted.clone(), usize::MAX).await?,
+            self.charge(),
+        );
         let ids = Vec::from_iter(all.into_iter().flatten().filter(|id| !loaded.contains(id)));
         charge.add(size_of_val(&ids[..]))?;
         Ok(self.load(query, ids, wanted.time, &sink).await? || is_cut)
     }
 
-    /// Gives a sink some traces, whose candidate spans start in a time range. Returns whether one was cut.
+    /// Gives a sink some traces, whose candidate spans start in a time range. Returns whether one
+    /// was cut.
     async fn load(
         &self,
         query: &Query,
@@ -139,8 +192,10 @@ impl Store<'_> {
         sink: &Arc<Mutex<dyn TraceSink>>,
     ) -> Result<bool, QueryError> {
         use Intrinsic::{Duration, Name, ParentId, SpanId, Status};
-        let (own, service) =
-            ([SpanId, ParentId, Name, Duration, Status], Field::Attribute(Scope::Resource, "service.name".into()));
+        let (own, service) = (
+            [SpanId, ParentId, Name, Duration, Status],
+            Field::Attribute(Scope::Resource, "service.name".into()),
+        );
         let fields = &[&query.fields[..], &own.map(Field::Intrinsic), &[service]].concat();
         let (mut rest, mut together, mut is_cut) = (&ids[..], TOGETHER, false);
         while let Some(some) = rest.chunks(together).next() {
@@ -151,11 +206,26 @@ impl Store<'_> {
                 is_cut: false,
                 charge: self.charge(),
             };
-            let (gather, trace_ids) = (Arc::new(Mutex::new(gather)), Some(Arc::new(some.iter().copied().collect())));
-            match self.scan(Wanted { fields, filter: Expr::TRUE, time: around(&time), trace_ids }, gather.clone()).await
+            let (gather, trace_ids) = (
+                Arc::new(Mutex::new(gather)),
+                Some(Arc::new(some.iter().copied().collect())),
+            );
+            match self
+                .scan(
+                    Wanted {
+                        fields,
+                        filter: Expr::TRUE,
+                        time: around(&time),
+                        trace_ids,
+                    },
+                    gather.clone(),
+                )
+                .await
             {
                 // The traces are larger than expected, so fewer are loaded together.
-                Err(QueryError::Limit { .. }) if some.len() > 1 => together = some.len().div_ceil(4),
+                Err(QueryError::Limit { .. }) if some.len() > 1 => {
+                    together = some.len().div_ceil(4)
+                }
                 Err(error) => return Err(error),
                 Ok(()) => {
                     is_cut |= self.deliver(gather, sink.clone()).await?;
@@ -166,7 +236,11 @@ impl Store<'_> {
         Ok(is_cut)
     }
 
-    async fn deliver(&self, gather: Arc<Mutex<Gather>>, sink: Arc<Mutex<dyn TraceSink>>) -> Result<bool, QueryError> {
+    async fn deliver(
+        &self,
+        gather: Arc<Mutex<Gather>>,
+        sink: Arc<Mutex<dyn TraceSink>>,
+    ) -> Result<bool, QueryError> {
         let lifetime = self.lifetime.clone();
         let work = move || {
             let gather = &mut *gather.lock();

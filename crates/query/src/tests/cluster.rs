@@ -73,7 +73,11 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Starts a cluster with one partition of each signal.
     pub(crate) async fn start() -> Self {
-        Self::with(EngineOptions { target_partitions: 2, ..Default::default() }).await
+        Self::with(EngineOptions {
+            target_partitions: 2,
+            ..Default::default()
+        })
+        .await
     }
 
     pub(crate) async fn with(options: EngineOptions) -> Self {
@@ -91,12 +95,19 @@ impl Cluster {
         };
         let numbers = |signal| (1..=count).map(move |number| partition(signal, number));
         let partitions: Vec<_> = Signal::ALL.into_iter().flat_map(numbers).collect();
-        let logs = partitions.iter().map(|p| (p.name.clone(), Log::default())).collect();
+        let logs = partitions
+            .iter()
+            .map(|p| (p.name.clone(), Log::default()))
+            .collect();
         let fakes = Arc::new(Fakes {
             logs: Mutex::new(logs),
             version: AtomicU64::new(1),
             events: broadcast::channel(1000).0,
-            snapshot: Mutex::new(v1::Snapshot { version: 1, partitions, ..Default::default() }),
+            snapshot: Mutex::new(v1::Snapshot {
+                version: 1,
+                partitions,
+                ..Default::default()
+            }),
             store: Arc::new(InMemory::new()),
             away: Default::default(),
             tails_to_break: Default::default(),
@@ -107,15 +118,24 @@ impl Cluster {
             open: watch::Sender::new(0),
         });
         let view = ClusterView::follow(fakes.clone());
-        view.wait_for_version(1, Duration::from_secs(5)).await.unwrap();
+        view.wait_for_version(1, Duration::from_secs(5))
+            .await
+            .unwrap();
         let engine = Arc::new(fakes.engine("first", &view, options));
-        Cluster { fakes, engine, view }
+        Cluster {
+            fakes,
+            engine,
+            view,
+        }
     }
 
     /// Changes the catalog, and waits until this cluster's copy has the change.
     pub(crate) async fn change(&self, change: v1::Change) {
         let version = self.fakes.change(change);
-        self.view.wait_for_version(version, Duration::from_secs(5)).await.unwrap();
+        self.view
+            .wait_for_version(version, Duration::from_secs(5))
+            .await
+            .unwrap();
     }
 
     /// Appends a batch to its signal's partition.
@@ -125,49 +145,90 @@ impl Cluster {
 
     pub(crate) fn append_as(&self, tenant: &TenantId, batch: Batch) {
         let name = format!("{}-0001", batch.signal());
-        self.fakes.logs.lock().unwrap().get_mut(&name).unwrap().entries.push((tenant.clone(), Arc::new(batch)));
+        self.fakes
+            .logs
+            .lock()
+            .unwrap()
+            .get_mut(&name)
+            .unwrap()
+            .entries
+            .push((tenant.clone(), Arc::new(batch)));
     }
 
     /// Appends a batch to this partition.
     pub(crate) fn append_to(&self, partition: &str, batch: Batch) {
         let entry = (TenantId::default_tenant(), Arc::new(batch));
-        self.fakes.logs.lock().unwrap().get_mut(partition).unwrap().entries.push(entry);
+        self.fakes
+            .logs
+            .lock()
+            .unwrap()
+            .get_mut(partition)
+            .unwrap()
+            .entries
+            .push(entry);
     }
 
     /// Makes a partition's leader unreachable.
     pub(crate) fn lose(&self, partition: &str, away: Away) {
-        self.fakes.away.lock().unwrap().insert(partition.to_owned(), away);
+        self.fakes
+            .away
+            .lock()
+            .unwrap()
+            .insert(partition.to_owned(), away);
     }
 
     /// Records a delete in the catalog.
     pub(crate) async fn delete(&self, delete: v1::Delete) {
-        let change = v1::Change { deletes: vec![delete], ..Default::default() };
+        let change = v1::Change {
+            deletes: vec![delete],
+            ..Default::default()
+        };
         let version = self.fakes.change_deletes(change);
-        self.view.wait_for_version(version, Duration::from_secs(5)).await.unwrap();
+        self.view
+            .wait_for_version(version, Duration::from_secs(5))
+            .await
+            .unwrap();
     }
 
     /// Ends a delete.
     pub(crate) async fn end_delete(&self, id: u64) {
-        let change = v1::Change { removed_deletes: vec![id], ..Default::default() };
+        let change = v1::Change {
+            removed_deletes: vec![id],
+            ..Default::default()
+        };
         let version = self.fakes.change_deletes(change);
-        self.view.wait_for_version(version, Duration::from_secs(5)).await.unwrap();
+        self.view
+            .wait_for_version(version, Duration::from_secs(5))
+            .await
+            .unwrap();
     }
 
-    /// Writes the unflushed rows to a block and commits it. With `trim`, also removes them from the log.
+    /// Writes the unflushed rows to a block and commits it. With `trim`, also removes them from the
+    /// log.
     pub(crate) async fn flush(&self, signal: Signal, trim: bool) -> Option<Arc<v1::Block>> {
         let name = format!("{signal}-0001");
         let (from, to, batches) = {
             let logs = self.fakes.logs.lock().unwrap();
             let log = &logs[&name];
-            (log.flushed, log.entries.len() as u64, log.entries[log.flushed as usize..].to_vec())
+            (
+                log.flushed,
+                log.entries.len() as u64,
+                log.entries[log.flushed as usize..].to_vec(),
+            )
         };
         if batches.is_empty() {
             return None;
         }
         let path = format!("{name}/{from}-{to}.parquet");
         let options = WriteOptions::default();
-        let encoded = bonghwa_block::write_l0(signal, &name, from, to, path.clone(), &batches, &options).unwrap();
-        self.fakes.store.put(&Path::from(path), encoded.bytes.into()).await.unwrap();
+        let encoded =
+            bonghwa_block::write_l0(signal, &name, from, to, path.clone(), &batches, &options)
+                .unwrap();
+        self.fakes
+            .store
+            .put(&Path::from(path), encoded.bytes.into())
+            .await
+            .unwrap();
         let version = self.fakes.commit(&name, to, encoded.block.clone());
         {
             let mut logs = self.fakes.logs.lock().unwrap();
@@ -177,13 +238,17 @@ impl Cluster {
                 log.trimmed = to;
             }
         }
-        self.view.wait_for_version(version, Duration::from_secs(5)).await.unwrap();
+        self.view
+            .wait_for_version(version, Duration::from_secs(5))
+            .await
+            .unwrap();
         Some(Arc::new(encoded.block))
     }
 }
 
 impl Fakes {
-    /// Returns an engine over the same logs, blocks and catalog. `reader` is what [`Self::readers`] calls it.
+    /// Returns an engine over the same logs, blocks and catalog. `reader` is what [`Self::readers`]
+    /// calls it.
     pub(crate) fn engine(
         self: &Arc<Self>,
         reader: &'static str,
@@ -201,8 +266,12 @@ impl Fakes {
         view: &Arc<ClusterView>,
         options: EngineOptions,
     ) -> Engine {
-        let directory = Arc::new(FakeDirectory { fakes: self.clone(), reader });
-        Engine::new(view.clone(), directory, store, options).with_language("lines", super::language::parse)
+        let directory = Arc::new(FakeDirectory {
+            fakes: self.clone(),
+            reader,
+        });
+        Engine::new(view.clone(), directory, store, options)
+            .with_language("lines", super::language::parse)
     }
 
     /// Returns the object store that holds the blocks.
@@ -219,19 +288,38 @@ impl Fakes {
     fn publish(&self, snapshot: &mut v1::Snapshot, change: v1::Change) -> u64 {
         let version = self.version.fetch_add(1, Ordering::SeqCst) + 1;
         snapshot.version = version;
-        let _ = self.events.send(v1::Event { version, kind: Some(v1::event::Kind::Change(change)) });
+        let _ = self.events.send(v1::Event {
+            version,
+            kind: Some(v1::event::Kind::Change(change)),
+        });
         version
     }
 
     fn commit(&self, partition: &str, to: u64, block: v1::Block) -> u64 {
         let mut snapshot = self.snapshot.lock().unwrap();
         // As in meta, existing deletes do not apply to these newer rows.
-        let deletes_through = snapshot.deletes.iter().map(|delete| delete.id).max().unwrap_or(0);
-        let block = v1::Block { deletes_through, written: snapshot.version + 1, ..block };
-        let partition = snapshot.partitions.iter_mut().find(|p| p.name == partition).unwrap();
+        let deletes_through = snapshot
+            .deletes
+            .iter()
+            .map(|delete| delete.id)
+            .max()
+            .unwrap_or(0);
+        let block = v1::Block {
+            deletes_through,
+            written: snapshot.version + 1,
+            ..block
+        };
+        let partition = snapshot
+            .partitions
+            .iter_mut()
+            .find(|p| p.name == partition)
+            .unwrap();
         partition.watermark = to;
-        let change =
-            v1::Change { partitions: vec![partition.clone()], blocks: vec![block.clone()], ..Default::default() };
+        let change = v1::Change {
+            partitions: vec![partition.clone()],
+            blocks: vec![block.clone()],
+            ..Default::default()
+        };
         snapshot.blocks.push(block);
         self.publish(&mut snapshot, change)
     }
@@ -239,26 +327,48 @@ impl Fakes {
     /// Opens or ends a delete, and returns the new catalog version.
     fn change_deletes(&self, change: v1::Change) -> u64 {
         let mut snapshot = self.snapshot.lock().unwrap();
-        snapshot.deletes.retain(|delete| !change.removed_deletes.contains(&delete.id));
+        snapshot
+            .deletes
+            .retain(|delete| !change.removed_deletes.contains(&delete.id));
         snapshot.deletes.extend(change.deletes.iter().cloned());
         let version = self.version.fetch_add(1, Ordering::SeqCst) + 1;
         snapshot.version = version;
-        let _ = self.events.send(v1::Event { version, kind: Some(v1::event::Kind::Change(change)) });
+        let _ = self.events.send(v1::Event {
+            version,
+            kind: Some(v1::event::Kind::Change(change)),
+        });
         version
     }
 
-    fn tail_of(&self, partition: &str, tenant: &str, from: u64, to: Option<u64>) -> Result<Tail, RpcError> {
+    fn tail_of(
+        &self,
+        partition: &str,
+        tenant: &str,
+        from: u64,
+        to: Option<u64>,
+    ) -> Result<Tail, RpcError> {
         if self.away.lock().unwrap().get(partition) == Some(&Away::Unreachable) {
-            return Err(RpcError::new(RpcErrorKind::Unreachable, "nobody leads the partition"));
+            return Err(RpcError::new(
+                RpcErrorKind::Unreachable,
+                "nobody leads the partition",
+            ));
         }
         let logs = self.logs.lock().unwrap();
         let log = &logs[partition];
         if from < log.trimmed {
-            return Err(RpcError::new(RpcErrorKind::StaleWatermark, "the watermark is behind"));
+            return Err(RpcError::new(
+                RpcErrorKind::StaleWatermark,
+                "the watermark is behind",
+            ));
         }
         let to = to.unwrap_or(log.entries.len() as u64);
-        let mine = log.entries[from as usize..to as usize].iter().filter(|(t, _)| t.as_str() == tenant);
-        Ok(Tail { to, batches: mine.map(|(_, batch)| batch.clone()).collect() })
+        let mine = log.entries[from as usize..to as usize]
+            .iter()
+            .filter(|(t, _)| t.as_str() == tenant);
+        Ok(Tail {
+            to,
+            batches: mine.map(|(_, batch)| batch.clone()).collect(),
+        })
     }
 }
 
@@ -277,9 +387,15 @@ impl MetaClient for Fakes {
         Err(RpcError::internal("not here"))
     }
 
-    async fn watch(&self, _: u64) -> Result<BoxStream<'static, Result<v1::Event, RpcError>>, RpcError> {
+    async fn watch(
+        &self,
+        _: u64,
+    ) -> Result<BoxStream<'static, Result<v1::Event, RpcError>>, RpcError> {
         let snapshot = self.snapshot.lock().unwrap();
-        let first = v1::Event { version: snapshot.version, kind: Some(v1::event::Kind::Snapshot(snapshot.clone())) };
+        let first = v1::Event {
+            version: snapshot.version,
+            kind: Some(v1::event::Kind::Snapshot(snapshot.clone())),
+        };
         let later = stream::unfold(self.events.subscribe(), |mut events| async move {
             events.recv().await.ok().map(|event| (Ok(event), events))
         });
@@ -294,7 +410,10 @@ struct FakeDirectory {
 
 impl Directory for FakeDirectory {
     fn ingester(&self, _: u64) -> Result<Arc<dyn IngesterClient>, RpcError> {
-        Ok(Arc::new(FakeIngester { fakes: self.fakes.clone(), reader: self.reader }))
+        Ok(Arc::new(FakeIngester {
+            fakes: self.fakes.clone(),
+            reader: self.reader,
+        }))
     }
 
     fn leader_of(&self, _: &str) -> Result<Arc<dyn IngesterClient>, RpcError> {
@@ -329,15 +448,29 @@ impl IngesterClient for FakeIngester {
         Err(RpcError::internal("not here"))
     }
 
-    async fn describe_tail(&self, request: v1::DescribeTailRequest) -> Result<v1::DescribeTailResponse, RpcError> {
-        let away = self.fakes.away.lock().unwrap().get(&request.partition).copied();
+    async fn describe_tail(
+        &self,
+        request: v1::DescribeTailRequest,
+    ) -> Result<v1::DescribeTailResponse, RpcError> {
+        let away = self
+            .fakes
+            .away
+            .lock()
+            .unwrap()
+            .get(&request.partition)
+            .copied();
         if away == Some(Away::Silent) {
             std::future::pending::<()>().await;
         }
-        let tail = self.fakes.tail_of(&request.partition, &request.tenant, request.watermark, None)?;
+        let tail =
+            self.fakes
+                .tail_of(&request.partition, &request.tenant, request.watermark, None)?;
         let tenant = TenantId::new(&request.tenant).unwrap();
         let described = bonghwa_block::describe(tail.batches.iter().map(|b| &**b)).finish(&tenant);
-        Ok(v1::DescribeTailResponse { through: tail.to, rows: (described.items > 0).then_some(described) })
+        Ok(v1::DescribeTailResponse {
+            through: tail.to,
+            rows: (described.items > 0).then_some(described),
+        })
     }
 
     async fn tail(
@@ -345,26 +478,51 @@ impl IngesterClient for FakeIngester {
         request: v1::TailRequest,
     ) -> Result<BoxStream<'static, Result<RecordBatch, RpcError>>, RpcError> {
         self.fakes.tails_read.fetch_add(1, Ordering::SeqCst);
-        self.fakes.readers.lock().unwrap().insert(self.reader.to_owned());
-        let tail = self.fakes.tail_of(&request.partition, &request.tenant, request.watermark, Some(request.through))?;
+        self.fakes
+            .readers
+            .lock()
+            .unwrap()
+            .insert(self.reader.to_owned());
+        let tail = self.fakes.tail_of(
+            &request.partition,
+            &request.tenant,
+            request.watermark,
+            Some(request.through),
+        )?;
         let signal = tail.batches[0].signal();
         let predicate = bonghwa_block::Predicate::of_tail(signal, &request).unwrap();
-        let columns: Vec<Column> =
-            request.columns.into_iter().map(|c| Column::from_proto(signal, c).unwrap()).collect();
+        let columns: Vec<Column> = request
+            .columns
+            .into_iter()
+            .map(|c| Column::from_proto(signal, c).unwrap())
+            .collect();
         let batches: Vec<_> = tail
             .batches
             .iter()
-            .filter_map(|b| bonghwa_block::matching_rows(&b.clone().into(), &columns, &predicate).unwrap().map(Ok))
+            .filter_map(|b| {
+                bonghwa_block::matching_rows(&b.clone().into(), &columns, &predicate)
+                    .unwrap()
+                    .map(Ok)
+            })
             .collect();
         let left = |left: u64| left.checked_sub(1);
-        if self.fakes.tails_to_break.fetch_update(Ordering::SeqCst, Ordering::SeqCst, left).is_ok() {
+        if self
+            .fakes
+            .tails_to_break
+            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, left)
+            .is_ok()
+        {
             let broken = Err(RpcError::unavailable("the connection broke"));
             return Ok(stream::iter(batches.into_iter().take(1).chain([broken])).boxed());
         }
         let open = Open::new(&self.fakes);
-        let endless =
-            self.fakes.endless.load(Ordering::SeqCst) && !self.fakes.ending.lock().unwrap().contains(self.reader);
-        let rest = if endless { stream::pending().boxed() } else { stream::empty().boxed() };
+        let endless = self.fakes.endless.load(Ordering::SeqCst)
+            && !self.fakes.ending.lock().unwrap().contains(self.reader);
+        let rest = if endless {
+            stream::pending().boxed()
+        } else {
+            stream::empty().boxed()
+        };
         let held = move |batch| {
             let _ = &open;
             batch

@@ -10,8 +10,8 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use object_store::path::Path;
 use object_store::{
-    CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore, PutMultipartOptions,
-    PutOptions, PutPayload, PutResult, Result,
+    CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore,
+    PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
 
 /// Counts ranges that are read, and their bytes.
@@ -24,7 +24,11 @@ pub(crate) struct Counting {
 
 impl Counting {
     pub(crate) fn new(store: Arc<dyn ObjectStore>) -> Arc<Self> {
-        Arc::new(Counting { store, ranges: AtomicUsize::new(0), bytes: AtomicU64::new(0) })
+        Arc::new(Counting {
+            store,
+            ranges: AtomicUsize::new(0),
+            bytes: AtomicU64::new(0),
+        })
     }
 
     /// Returns the number of byte ranges read since the last call.
@@ -46,7 +50,12 @@ impl fmt::Display for Counting {
 
 #[async_trait]
 impl ObjectStore for Counting {
-    async fn put_opts(&self, location: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
+    async fn put_opts(
+        &self,
+        location: &Path,
+        payload: PutPayload,
+        options: PutOptions,
+    ) -> Result<PutResult> {
         self.store.put_opts(location, payload, options).await
     }
 
@@ -65,11 +74,17 @@ impl ObjectStore for Counting {
 
     async fn get_ranges(&self, location: &Path, ranges: &[Range<u64>]) -> Result<Vec<Bytes>> {
         self.ranges.fetch_add(ranges.len(), Ordering::SeqCst);
-        self.bytes.fetch_add(ranges.iter().map(|range| range.end - range.start).sum(), Ordering::SeqCst);
+        self.bytes.fetch_add(
+            ranges.iter().map(|range| range.end - range.start).sum(),
+            Ordering::SeqCst,
+        );
         self.store.get_ranges(location, ranges).await
     }
 
-    fn delete_stream(&self, locations: BoxStream<'static, Result<Path>>) -> BoxStream<'static, Result<Path>> {
+    fn delete_stream(
+        &self,
+        locations: BoxStream<'static, Result<Path>>,
+    ) -> BoxStream<'static, Result<Path>> {
         self.store.delete_stream(locations)
     }
 

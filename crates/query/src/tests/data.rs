@@ -57,7 +57,11 @@ pub(crate) use push_attributes;
 pub(crate) fn logs(service: &str, records: &[Log]) -> Batch {
     let mut batch = LogBatch::default();
     batch.common.resources.push(resource(service));
-    batch.common.scopes.push(Scope { name: "lib".into(), version: "1".into(), ..Default::default() });
+    batch.common.scopes.push(Scope {
+        name: "lib".into(),
+        version: "1".into(),
+        ..Default::default()
+    });
     for record in records {
         push_attributes!(batch, &record.attributes);
         let body = batch.common.arena.push(record.body.as_bytes());
@@ -75,7 +79,8 @@ pub(crate) fn logs(service: &str, records: &[Log]) -> Batch {
     Batch::Logs(batch)
 }
 
-/// Creates `count` records a second apart, with attributes `n` (int), `even` (bool), `name` (text), `share` (float).
+/// Creates `count` records a second apart, with attributes `n` (int), `even` (bool), `name` (text),
+/// `share` (float).
 pub(crate) fn numbered(service: &str, first: i64, count: i64) -> Batch {
     let record = |n: i64| Log {
         time: START + n * SECOND,
@@ -88,11 +93,19 @@ pub(crate) fn numbered(service: &str, first: i64, count: i64) -> Batch {
             ("share", Value::Double(n as f64 / 2.0)),
         ],
     };
-    logs(service, &(first..first + count).map(record).collect::<Vec<_>>())
+    logs(
+        service,
+        &(first..first + count).map(record).collect::<Vec<_>>(),
+    )
 }
 
 /// Returns a span with everything that a span can have.
-pub(crate) fn span(service: &str, trace_id: [u8; 16], span_id: u64, attributes: &[(&str, Value)]) -> Batch {
+pub(crate) fn span(
+    service: &str,
+    trace_id: [u8; 16],
+    span_id: u64,
+    attributes: &[(&str, Value)],
+) -> Batch {
     let mut batch = SpanBatch::default();
     batch.common.resources.push(resource(service));
     batch.common.scopes.push(Scope {
@@ -136,9 +149,19 @@ pub(crate) fn scopes(trace_id: [u8; 16], count: u32) -> Batch {
     batch.common.resources.push(resource("a"));
     for scope in 0..count {
         let attributes = vec![("n".to_owned(), Value::Int(i64::from(scope)))];
-        batch.common.scopes.push(Scope { name: "tracer".into(), attributes, ..Default::default() });
+        batch.common.scopes.push(Scope {
+            name: "tracer".into(),
+            attributes,
+            ..Default::default()
+        });
         let span_id = u64::from(scope + 1).to_be_bytes();
-        batch.push_row(SpanRow { trace_id, span_id, start_time: START, end_time: START, ..Default::default() });
+        batch.push_row(SpanRow {
+            trace_id,
+            span_id,
+            start_time: START,
+            end_time: START,
+            ..Default::default()
+        });
         batch.common.close_group(0, scope, scope + 1);
     }
     Batch::Traces(batch)

@@ -25,7 +25,11 @@ pub(super) struct Queriers {
 }
 
 fn options() -> EngineOptions {
-    EngineOptions { target_partitions: 2, memory_bytes: 64 << 20, ..Default::default() }
+    EngineOptions {
+        target_partitions: 2,
+        memory_bytes: 64 << 20,
+        ..Default::default()
+    }
 }
 
 /// A worker server on loopback. Its tasks and connections end with it.
@@ -34,13 +38,22 @@ pub(super) struct Server(Option<Runtime>);
 impl Server {
     /// Starts the server, and returns its address too.
     async fn start(door: &Arc<WorkerDoor>) -> (String, Self) {
-        let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+        let runtime = Builder::new_multi_thread()
+            .worker_threads(1)
+            .enable_all()
+            .build()
+            .unwrap();
         let routes = door.add_to(tonic::service::Routes::default());
-        let listening = runtime.spawn(async move { TcpListener::bind("127.0.0.1:0").await.unwrap() });
+        let listening =
+            runtime.spawn(async move { TcpListener::bind("127.0.0.1:0").await.unwrap() });
         let listener = listening.await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let router = bonghwa_protocol::server().add_routes(routes);
-        runtime.spawn(async move { router.serve_with_incoming(TcpListenerStream::new(listener)).await });
+        runtime.spawn(async move {
+            router
+                .serve_with_incoming(TcpListenerStream::new(listener))
+                .await
+        });
         (address, Server(Some(runtime)))
     }
 
@@ -75,7 +88,12 @@ impl Queriers {
     }
 
     async fn sharing(options: EngineOptions, share: bool, bytes: usize) -> Self {
-        Self::with([options.clone(), options], |peers| Peers { share, bytes, ..peers }).await
+        Self::with([options.clone(), options], |peers| Peers {
+            share,
+            bytes,
+            ..peers
+        })
+        .await
     }
 
     /// Starts two queriers. `set` configures sharing: by default nothing is shared.
@@ -91,16 +109,33 @@ impl Queriers {
             nodes.push(querier(id, &address));
             servers.push(server);
             let (remote, door_of) = (RemoteOptions::default(), door.clone());
-            let peers = Peers { address, remote, door: door_of, share: true, bytes: usize::MAX, samples: u64::MAX };
+            let peers = Peers {
+                address,
+                remote,
+                door: door_of,
+                share: true,
+                bytes: usize::MAX,
+                samples: u64::MAX,
+            };
             let engine = cluster.fakes.engine(reader, &cluster.view, options);
             let engine = Arc::new(engine.with_peers(set(peers)));
             door.open(&engine);
             engines.push(engine);
         }
-        cluster.change(v1::Change { nodes, ..Default::default() }).await;
+        cluster
+            .change(v1::Change {
+                nodes,
+                ..Default::default()
+            })
+            .await;
         let second = engines.pop().unwrap();
         cluster.engine = engines.pop().unwrap();
-        Queriers { cluster, alone, servers, second }
+        Queriers {
+            cluster,
+            alone,
+            servers,
+            second,
+        }
     }
 
     /// Starts queriers with four blocks and four tails of logs, spans and metrics.
@@ -113,7 +148,11 @@ impl Queriers {
     async fn fill(&self) {
         let cluster = &self.cluster;
         for at in 0..4 {
-            cluster.append(data::numbered(if at % 2 == 0 { "a" } else { "b" }, at * 100, 100));
+            cluster.append(data::numbered(
+                if at % 2 == 0 { "a" } else { "b" },
+                at * 100,
+                100,
+            ));
             cluster.append(data::span("a", [at as u8; 16], at as u64 + 1, &[]));
             cluster.append(data::gauge("a", "queue", &[at, 2 * at, -at]));
             for signal in Signal::ALL {
@@ -121,18 +160,30 @@ impl Queriers {
             }
         }
         for at in 1..=4 {
-            cluster.append_to(&format!("logs-{at:04}"), data::numbered("c", 300 + at * 100, 50));
-            cluster.append_to(&format!("traces-{at:04}"), data::span("c", [at as u8; 16], at as u64 + 100, &[]));
+            cluster.append_to(
+                &format!("logs-{at:04}"),
+                data::numbered("c", 300 + at * 100, 50),
+            );
+            cluster.append_to(
+                &format!("traces-{at:04}"),
+                data::span("c", [at as u8; 16], at as u64 + 100, &[]),
+            );
         }
     }
 
     /// Returns the same cluster, with a querier that works alone.
     fn alone(&self) -> Cluster {
-        Cluster { fakes: self.cluster.fakes.clone(), engine: self.alone.clone(), view: self.cluster.view.clone() }
+        Cluster {
+            fakes: self.cluster.fakes.clone(),
+            engine: self.alone.clone(),
+            view: self.cluster.view.clone(),
+        }
     }
 
     async fn explained(&self, query: &str) -> String {
-        rows(&self.cluster, &format!("EXPLAIN {query}")).await.join("\n")
+        rows(&self.cluster, &format!("EXPLAIN {query}"))
+            .await
+            .join("\n")
     }
 }
 
@@ -170,13 +221,31 @@ async fn two_queriers_answer_as_one() {
         assert!(!analyzed.is_empty(), "{query}");
         shared += usize::from(queriers.explained(query).await.contains("DistributedExec"));
     }
-    assert!(shared >= 10, "only {shared} of {} were shared", QUERIES.len());
+    assert!(
+        shared >= 10,
+        "only {shared} of {} were shared",
+        QUERIES.len()
+    );
     let readers = queriers.cluster.fakes.readers.lock().unwrap().clone();
-    assert!(readers.contains("first") && readers.contains("second"), "{readers:?}");
+    assert!(
+        readers.contains("first") && readers.contains("second"),
+        "{readers:?}"
+    );
     let tenant = TenantSet::default();
     let (together, alone) = (
-        queriers.cluster.engine.trace(&tenant, [1; 16], None).await.unwrap().trace,
-        queriers.alone.trace(&tenant, [1; 16], None).await.unwrap().trace,
+        queriers
+            .cluster
+            .engine
+            .trace(&tenant, [1; 16], None)
+            .await
+            .unwrap()
+            .trace,
+        queriers
+            .alone
+            .trace(&tenant, [1; 16], None)
+            .await
+            .unwrap()
+            .trace,
     );
     assert_eq!(together, alone);
     assert!(together.is_some());
@@ -185,14 +254,30 @@ async fn two_queriers_answer_as_one() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn plans_show_who_reads_what() {
     let queriers = Queriers::filled().await;
-    let plan = queriers.explained("SELECT service_name, count(*) FROM logs GROUP BY 1").await;
-    for part in ["DistributedExec", "Stage 1", "tasks=2", "t0: BlockScanExec: table=logs, share=(blocks=", "t1: "] {
+    let plan = queriers
+        .explained("SELECT service_name, count(*) FROM logs GROUP BY 1")
+        .await;
+    for part in [
+        "DistributedExec",
+        "Stage 1",
+        "tasks=2",
+        "t0: BlockScanExec: table=logs, share=(blocks=",
+        "t1: ",
+    ] {
         assert!(plan.contains(part), "{part}: {plan}");
     }
     let query = "EXPLAIN ANALYZE SELECT service_name, count(*) FROM logs GROUP BY 1";
     let analyzed = rows(&queriers.cluster, query).await.join("\n");
-    assert!(analyzed.contains("DistributedExec") && analyzed.contains("output_rows"), "{analyzed}");
-    assert!(!queriers.explained("SELECT 1").await.contains("DistributedExec"));
+    assert!(
+        analyzed.contains("DistributedExec") && analyzed.contains("output_rows"),
+        "{analyzed}"
+    );
+    assert!(
+        !queriers
+            .explained("SELECT 1")
+            .await
+            .contains("DistributedExec")
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -201,9 +286,15 @@ async fn what_is_little_or_not_to_be_shared_stays_here() {
         let queriers = Queriers::sharing(options(), share, bytes).await;
         queriers.fill().await;
         for query in QUERIES {
-            assert!(!queriers.explained(query).await.contains("DistributedExec"), "{query}");
+            assert!(
+                !queriers.explained(query).await.contains("DistributedExec"),
+                "{query}"
+            );
         }
-        assert_eq!(rows(&queriers.cluster, SUM).await, rows(&queriers.alone(), SUM).await);
+        assert_eq!(
+            rows(&queriers.cluster, SUM).await,
+            rows(&queriers.alone(), SUM).await
+        );
         let readers = queriers.cluster.fakes.readers.lock().unwrap().clone();
         assert!(!readers.contains("second"), "{readers:?}");
     }
@@ -213,10 +304,23 @@ async fn what_is_little_or_not_to_be_shared_stays_here() {
 async fn a_querier_that_is_down_is_done_without() {
     let mut queriers = Queriers::filled().await;
     queriers.servers[1].kill();
-    assert!(queriers.explained(QUERIES[2]).await.contains("DistributedExec"));
-    assert_eq!(rows(&queriers.cluster, QUERIES[2]).await, rows(&queriers.alone(), QUERIES[2]).await);
+    assert!(
+        queriers
+            .explained(QUERIES[2])
+            .await
+            .contains("DistributedExec")
+    );
+    assert_eq!(
+        rows(&queriers.cluster, QUERIES[2]).await,
+        rows(&queriers.alone(), QUERIES[2]).await
+    );
     // The next query is not distributed.
-    assert!(!queriers.explained(QUERIES[2]).await.contains("DistributedExec"));
+    assert!(
+        !queriers
+            .explained(QUERIES[2])
+            .await
+            .contains("DistributedExec")
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -229,7 +333,12 @@ async fn a_querier_that_dies_while_it_works_spoils_no_answer() {
     let asked = tokio::spawn(async move {
         let answer = engine.sql(&TenantSet::default(), SUM).await?;
         let batches: Vec<_> = answer.stream.collect().await;
-        Ok::<_, QueryError>(batches.into_iter().map(|batch| batch.unwrap().num_rows()).sum::<usize>())
+        Ok::<_, QueryError>(
+            batches
+                .into_iter()
+                .map(|batch| batch.unwrap().num_rows())
+                .sum::<usize>(),
+        )
     });
     wait_for_tails(&queriers.cluster, 4).await;
     assert!(fakes.readers.lock().unwrap().contains("second"));
@@ -244,7 +353,12 @@ async fn a_querier_that_dies_while_it_works_spoils_no_answer() {
 async fn an_answer_that_was_begun_does_not_end_as_if_it_were_whole() {
     let mut queriers = Queriers::filled().await;
     queriers.cluster.fakes.endless.store(true, Ordering::SeqCst);
-    let mut answer = queriers.cluster.engine.sql(&TenantSet::default(), "SELECT body FROM logs").await.unwrap();
+    let mut answer = queriers
+        .cluster
+        .engine
+        .sql(&TenantSet::default(), "SELECT body FROM logs")
+        .await
+        .unwrap();
     assert!(answer.stream.next().await.unwrap().is_ok());
     wait_for_tails(&queriers.cluster, 4).await;
     queriers.servers[1].kill();
@@ -266,7 +380,10 @@ async fn workers_see_the_same_tenants_and_the_same_deletes() {
     for at in 0..4 {
         for name in ["a", "b", "c"] {
             let tenant = TenantId::new(name).unwrap();
-            cluster.append_as(&tenant, data::numbered(if at % 2 == 0 { "x" } else { "y" }, at * 100, 100));
+            cluster.append_as(
+                &tenant,
+                data::numbered(if at % 2 == 0 { "x" } else { "y" }, at * 100, 100),
+            );
             cluster.append_as(&tenant, data::numbered(name, at * 100, 10));
         }
         if at < 3 {
@@ -278,7 +395,10 @@ async fn workers_see_the_same_tenants_and_the_same_deletes() {
             id: 1,
             tenant: "a".into(),
             signal: v1::Signal::from(Signal::Logs).into(),
-            selector: Some(v1::Selector { service: "x".into(), ..Default::default() }),
+            selector: Some(v1::Selector {
+                service: "x".into(),
+                ..Default::default()
+            }),
             min_time: i64::MIN,
             max_time: i64::MAX,
             created_at: 0,
@@ -296,34 +416,65 @@ async fn workers_see_the_same_tenants_and_the_same_deletes() {
             let (_, alone) = table_of(&queriers.alone(), &tenants, query).await.unwrap();
             assert_eq!(together, alone, "{tenants}: {query}");
         }
-        let (_, counted) = table_of(cluster, &tenants, "SELECT count(body) FROM logs").await.unwrap();
+        let (_, counted) = table_of(cluster, &tenants, "SELECT count(body) FROM logs")
+            .await
+            .unwrap();
         assert_eq!(counted, [count.to_string()], "{tenants}");
         let explain = "EXPLAIN SELECT count(body) FROM logs";
-        let plan = table_of(cluster, &tenants, explain).await.unwrap().1.join("\n");
-        assert_eq!(plan.contains("DistributedExec"), count > 0, "{tenants}: {plan}");
+        let plan = table_of(cluster, &tenants, explain)
+            .await
+            .unwrap()
+            .1
+            .join("\n");
+        assert_eq!(
+            plan.contains("DistributedExec"),
+            count > 0,
+            "{tenants}: {plan}"
+        );
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn errors_keep_their_kind() {
     let queriers = Queriers::filled().await;
-    let failed = error(&queriers.cluster, "SELECT sum(CAST(body AS BIGINT)) FROM logs").await;
+    let failed = error(
+        &queriers.cluster,
+        "SELECT sum(CAST(body AS BIGINT)) FROM logs",
+    )
+    .await;
     assert!(matches!(failed, QueryError::Execution(_)), "{failed:?}");
     // One tail read fails, and the retry succeeds.
-    queriers.cluster.fakes.tails_to_break.store(1, Ordering::SeqCst);
-    assert_eq!(rows(&queriers.cluster, "SELECT count(attributes['n']) FROM logs").await, ["600"]);
+    queriers
+        .cluster
+        .fakes
+        .tails_to_break
+        .store(1, Ordering::SeqCst);
+    assert_eq!(
+        rows(&queriers.cluster, "SELECT count(attributes['n']) FROM logs").await,
+        ["600"]
+    );
     // Both attempts fail, so the error reports an unavailable leader.
-    queriers.cluster.fakes.tails_to_break.store(1000, Ordering::SeqCst);
+    queriers
+        .cluster
+        .fakes
+        .tails_to_break
+        .store(1000, Ordering::SeqCst);
     let failed = error(&queriers.cluster, SUM).await;
     assert!(matches!(failed, QueryError::Unavailable(_)), "{failed:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn memory_is_bounded_on_workers() {
-    let options = EngineOptions { memory_bytes: 4 << 20, ..options() };
+    let options = EngineOptions {
+        memory_bytes: 4 << 20,
+        ..options()
+    };
     let queriers = Queriers::start(options).await;
     for at in 1..=4 {
-        queriers.cluster.append_to(&format!("logs-{at:04}"), data::numbered("a", at * 2000, 2000));
+        queriers.cluster.append_to(
+            &format!("logs-{at:04}"),
+            data::numbered("a", at * 2000, 2000),
+        );
     }
     let query = "SELECT a.body || b.body AS x, count(*) FROM logs a, logs b GROUP BY 1";
     let failed = error(&queriers.cluster, query).await;
@@ -333,8 +484,17 @@ async fn memory_is_bounded_on_workers() {
 /// Waits until `count` tails are being read.
 pub(super) async fn wait_for_tails(cluster: &Cluster, count: usize) {
     let mut open = cluster.fakes.open.subscribe();
-    let waited = tokio::time::timeout(Duration::from_secs(10), open.wait_for(|open| *open == count)).await.is_ok();
-    assert!(waited, "{} tails are being read, not {count}", *cluster.fakes.open.borrow());
+    let waited = tokio::time::timeout(
+        Duration::from_secs(10),
+        open.wait_for(|open| *open == count),
+    )
+    .await
+    .is_ok();
+    assert!(
+        waited,
+        "{} tails are being read, not {count}",
+        *cluster.fakes.open.borrow()
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -344,14 +504,19 @@ async fn workers_stop_when_the_client_leaves() {
     cluster.fakes.endless.store(true, Ordering::SeqCst);
     let tenant = TenantSet::default();
     // The client has received some rows and waits for more.
-    let mut answer = cluster.engine.sql(&tenant, "SELECT body FROM logs").await.unwrap();
+    let mut answer = cluster
+        .engine
+        .sql(&tenant, "SELECT body FROM logs")
+        .await
+        .unwrap();
     assert!(answer.stream.next().await.unwrap().is_ok());
     wait_for_tails(cluster, 4).await;
     drop(answer);
     wait_for_tails(cluster, 0).await;
     // No row has arrived yet. All workers are busy when the client gives up.
     let engine = cluster.engine.clone();
-    let asked = tokio::spawn(async move { engine.sql(&TenantSet::default(), SUM).await.map(|_| ()) });
+    let asked =
+        tokio::spawn(async move { engine.sql(&TenantSet::default(), SUM).await.map(|_| ()) });
     wait_for_tails(cluster, 4).await;
     asked.abort();
     wait_for_tails(cluster, 0).await;
@@ -361,14 +526,21 @@ async fn workers_stop_when_the_client_leaves() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn workers_stop_when_the_time_is_up() {
-    let options = EngineOptions { timeout: Duration::from_secs(2), ..options() };
+    let options = EngineOptions {
+        timeout: Duration::from_secs(2),
+        ..options()
+    };
     let queriers = Queriers::start(options).await;
     let cluster = &queriers.cluster;
     for at in 1..=4 {
-        cluster.append_to(&format!("logs-{at:04}"), data::numbered("a", at * 2000, 2000));
+        cluster.append_to(
+            &format!("logs-{at:04}"),
+            data::numbered("a", at * 2000, 2000),
+        );
     }
     // Joins that never yield run on both queriers.
-    let query = "SELECT count(*) FROM logs a, logs b, logs c WHERE a.body || b.body || c.body = 'x'";
+    let query =
+        "SELECT count(*) FROM logs a, logs b, logs c WHERE a.body || b.body || c.body = 'x'";
     let failed = error(cluster, query).await;
     assert!(matches!(failed, QueryError::Timeout(_)), "{failed:?}");
     cluster.fakes.endless.store(true, Ordering::SeqCst);

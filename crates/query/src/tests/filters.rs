@@ -21,10 +21,16 @@ const SERIES: i64 = 20_000;
 fn many() -> Batch {
     let mut batch = MetricBatch::default();
     batch.common.scopes.push(Scope::default());
-    batch.metrics.push(Metric { name: "many".into(), ..Default::default() });
+    batch.metrics.push(Metric {
+        name: "many".into(),
+        ..Default::default()
+    });
     for (number, service) in ["shop", "web"].into_iter().enumerate() {
         let mut resource = resource(service);
-        resource.attributes.push(("service.instance.id".into(), Value::Str(format!("{service}:1"))));
+        resource.attributes.push((
+            "service.instance.id".into(),
+            Value::Str(format!("{service}:1")),
+        ));
         batch.common.resources.push(resource);
         for n in (0..SERIES).filter(|n| n % 2 == number as i64) {
             let attributes = [
@@ -34,10 +40,17 @@ fn many() -> Batch {
                 ("huge", Value::Double(n as f64 * 1e17 + 0.5)),
                 ("tiny", Value::Double(n as f64 * 1.5e-9)),
                 ("even", Value::Bool(n % 4 == 0)),
-                ("list", Value::Array(vec![Value::Int(n), Value::Str(format!("of {n}"))])),
+                (
+                    "list",
+                    Value::Array(vec![Value::Int(n), Value::Str(format!("of {n}"))]),
+                ),
                 ("odd", Value::Str(format!("Größe \"{n}\"\n\t-"))),
             ];
-            let mixed = if n % 3 == 0 { Value::Int(n) } else { Value::Str(format!("n{n}")) };
+            let mixed = if n % 3 == 0 {
+                Value::Int(n)
+            } else {
+                Value::Str(format!("n{n}"))
+            };
             push_attributes!(batch, &attributes);
             push_attributes!(batch, &[("mixed", mixed)]);
             let (time, value) = (START, (n as f64).to_bits());
@@ -49,7 +62,9 @@ fn many() -> Batch {
                 ..Default::default()
             });
         }
-        batch.common.close_group(number as u32, 0, batch.rows() as u32);
+        batch
+            .common
+            .close_group(number as u32, 0, batch.rows() as u32);
     }
     Batch::Metrics(batch)
 }
@@ -106,8 +121,19 @@ async fn filters_leave_out_nothing() {
         answers
     };
     let expected = answers(&cluster.engine).await;
-    let none: Vec<&str> = expected.iter().filter(|(_, answer)| answer.is_empty()).map(|(query, _)| *query).collect();
-    assert_eq!(none, [r#"many{share="1.0"}"#, r#"many{absent="pod-5"}"#, r#"many{pod="5"}"#]);
+    let none: Vec<&str> = expected
+        .iter()
+        .filter(|(_, answer)| answer.is_empty())
+        .map(|(query, _)| *query)
+        .collect();
+    assert_eq!(
+        none,
+        [
+            r#"many{share="1.0"}"#,
+            r#"many{absent="pod-5"}"#,
+            r#"many{pod="5"}"#
+        ]
+    );
     let in_tables = async || {
         let mut found = Vec::new();
         for query in tables {
@@ -118,7 +144,10 @@ async fn filters_leave_out_nothing() {
     let in_tail = in_tables().await;
     cluster.flush(Signal::Metrics, true).await.unwrap();
     assert_eq!(in_tables().await, in_tail);
-    let forgetful = EngineOptions { series_cache_bytes: 1000, ..Default::default() };
+    let forgetful = EngineOptions {
+        series_cache_bytes: 1000,
+        ..Default::default()
+    };
     let forgetful = Arc::new(cluster.fakes.engine("forgetful", &cluster.view, forgetful));
     for engine in [&forgetful, &cluster.engine] {
         for ((query, found), (_, expected)) in answers(engine).await.into_iter().zip(&expected) {
@@ -133,8 +162,17 @@ async fn one_of_many_series_is_found_without_the_labels_of_others() {
     cluster.append(many());
     cluster.flush(Signal::Metrics, true).await.unwrap();
     let store = Counting::new(cluster.fakes.store());
-    let options = EngineOptions { target_partitions: 1, series_cache_bytes: 1000, ..Default::default() };
-    let engine = Arc::new(cluster.fakes.engine_over(store.clone(), "counting", &cluster.view, options));
+    let options = EngineOptions {
+        target_partitions: 1,
+        series_cache_bytes: 1000,
+        ..Default::default()
+    };
+    let engine = Arc::new(cluster.fakes.engine_over(
+        store.clone(),
+        "counting",
+        &cluster.view,
+        options,
+    ));
     let read = async |op, pod| {
         let found = labels(&engine, vec![Matcher::new("pod", op, pod).unwrap()]).await;
         (found.len(), store.bytes())
@@ -144,5 +182,8 @@ async fn one_of_many_series_is_found_without_the_labels_of_others() {
     let (one, of_one) = read(MatchOp::Equal, "pod-12345").await;
     let (none, of_none) = read(MatchOp::Equal, "pod-x").await;
     assert_eq!((all, one, none), (SERIES as usize - 10, 1, 0));
-    assert!(of_one * 6 < of_all && of_none * 8 < of_all, "{of_one}, {of_none} and {of_all} bytes");
+    assert!(
+        of_one * 6 < of_all && of_none * 8 < of_all,
+        "{of_one}, {of_none} and {of_all} bytes"
+    );
 }

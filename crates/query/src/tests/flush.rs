@@ -23,7 +23,10 @@ async fn answers_are_equal_before_and_after_a_flush() {
     let cluster = Cluster::start().await;
     cluster.append(data::numbered("a", 0, 100));
     cluster.append(data::numbered("b", 50, 100));
-    cluster.append_as(&TenantId::new("other").unwrap(), data::numbered("a", 0, 1000));
+    cluster.append_as(
+        &TenantId::new("other").unwrap(),
+        data::numbered("a", 0, 1000),
+    );
     let mut before = Vec::new();
     for query in QUERIES {
         before.push(rows(&cluster, query).await);
@@ -35,7 +38,14 @@ async fn answers_are_equal_before_and_after_a_flush() {
     }
     cluster.append(data::numbered("a", 100, 50));
     assert_eq!(rows(&cluster, QUERIES[0]).await, ["250"]);
-    assert_eq!(rows(&cluster, "SELECT count(*) FROM logs WHERE attributes['n'] >= 0").await, ["250"]);
+    assert_eq!(
+        rows(
+            &cluster,
+            "SELECT count(*) FROM logs WHERE attributes['n'] >= 0"
+        )
+        .await,
+        ["250"]
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -50,7 +60,10 @@ async fn answers_are_equal_all_through_flushes() {
         tokio::spawn(async move {
             let mut at = 40;
             while !stop.load(Ordering::SeqCst) {
-                cluster.append_as(&TenantId::new("other").unwrap(), data::numbered("x", at * 10, 1));
+                cluster.append_as(
+                    &TenantId::new("other").unwrap(),
+                    data::numbered("x", at * 10, 1),
+                );
                 cluster.flush(Signal::Logs, true).await;
                 at += 1;
                 tokio::task::yield_now().await;
@@ -58,15 +71,28 @@ async fn answers_are_equal_all_through_flushes() {
         })
     };
     for _ in 0..60 {
-        // This log trims rows at once, without an ingester's grace period, so a query may run out of retries.
-        match super::table(&cluster, "SELECT count(*), count(DISTINCT attributes['n']) FROM logs").await {
+        // This log trims rows at once, without an ingester's grace period, so a query may run out
+        // of retries.
+        match super::table(
+            &cluster,
+            "SELECT count(*), count(DISTINCT attributes['n']) FROM logs",
+        )
+        .await
+        {
             Ok((_, rows)) => assert_eq!(rows, ["400 | 400"]),
             Err(error) => assert!(matches!(error, QueryError::Moved(_)), "{error}"),
         }
     }
     stop.store(true, Ordering::SeqCst);
     flushing.await.unwrap();
-    assert_eq!(rows(&cluster, "SELECT count(*), count(DISTINCT attributes['n']) FROM logs").await, ["400 | 400"]);
+    assert_eq!(
+        rows(
+            &cluster,
+            "SELECT count(*), count(DISTINCT attributes['n']) FROM logs"
+        )
+        .await,
+        ["400 | 400"]
+    );
 }
 
 #[tokio::test]

@@ -14,7 +14,13 @@ use crate::{Caching, EngineOptions, QueryError};
 
 async fn limited(timeout: u64, memory_bytes: usize) -> Cluster {
     let timeout = Duration::from_millis(timeout);
-    let options = EngineOptions { timeout, memory_bytes, concurrent: 2, target_partitions: 2, ..Default::default() };
+    let options = EngineOptions {
+        timeout,
+        memory_bytes,
+        concurrent: 2,
+        target_partitions: 2,
+        ..Default::default()
+    };
     let cluster = Cluster::with(options).await;
     cluster.append(data::numbered("a", 0, 2000));
     cluster
@@ -31,8 +37,15 @@ async fn endless_queries_end() {
     ] {
         let start = Instant::now();
         let error = error(&cluster, query).await;
-        assert!(matches!(error, QueryError::Timeout(_)), "{query}: {error:?}");
-        assert!(start.elapsed() < Duration::from_secs(3), "{query}: {:?}", start.elapsed());
+        assert!(
+            matches!(error, QueryError::Timeout(_)),
+            "{query}: {error:?}"
+        );
+        assert!(
+            start.elapsed() < Duration::from_secs(3),
+            "{query}: {:?}",
+            start.elapsed()
+        );
     }
     // Both permits are free again, so all work has ended.
     assert_eq!(rows(&cluster, "SELECT count(*) FROM logs").await, ["2000"]);
@@ -47,7 +60,10 @@ async fn memory_is_bounded() {
         "SELECT a.body || b.body AS x, count(*) FROM logs a, logs b GROUP BY 1",
     ] {
         let error = error(&cluster, query).await;
-        assert!(matches!(error, QueryError::Memory { .. }), "{query}: {error:?}");
+        assert!(
+            matches!(error, QueryError::Memory { .. }),
+            "{query}: {error:?}"
+        );
         assert!(error.to_string().contains("8 MiB"), "{error}");
     }
     for query in [
@@ -58,9 +74,15 @@ async fn memory_is_bounded() {
         "SELECT repeat(body, 100000) FROM logs",
     ] {
         let error = error(&cluster, query).await;
-        assert!(matches!(error, QueryError::Invalid(_) | QueryError::Execution(_)), "{query}: {error:?}");
+        assert!(
+            matches!(error, QueryError::Invalid(_) | QueryError::Execution(_)),
+            "{query}: {error:?}"
+        );
     }
-    assert_eq!(rows(&cluster, "SELECT repeat('ab', 2), lpad('7', 3, '0')").await, ["abab | 007"]);
+    assert_eq!(
+        rows(&cluster, "SELECT repeat('ab', 2), lpad('7', 3, '0')").await,
+        ["abab | 007"]
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -83,17 +105,35 @@ async fn functions_cannot_exhaust_memory() {
              SELECT max(length(s)) FROM d",
             s = many("s", 20)
         ),
-        format!("SELECT length(concat_ws({}))", many("repeat('x', 3000000)", 200)),
+        format!(
+            "SELECT length(concat_ws({}))",
+            many("repeat('x', 3000000)", 200)
+        ),
     ] {
         let error = error(&cluster, &query).await;
-        let limited = matches!(error, QueryError::Invalid(_) | QueryError::Execution(_) | QueryError::Memory { .. });
+        let limited = matches!(
+            error,
+            QueryError::Invalid(_) | QueryError::Execution(_) | QueryError::Memory { .. }
+        );
         assert!(limited, "{}: {error:?}", &query[..60]);
     }
     for (query, expected) in [
-        ("SELECT replace('a-b', '-', '--'), concat_ws(',', 'a', NULL, 'b'), concat('a', 1)", "a--b | a,b | a1"),
-        ("SELECT array_to_string(array_repeat(7, 3), '+'), regexp_replace('aXbX', 'X', '-', 'g')", "7+7+7 | a-b-"),
-        ("SELECT max(length(repeat(body, 10))) > 0, max(upper(lpad(body, 1))) FROM logs", "true | R"),
-        ("SELECT count(DISTINCT replace(body, ' ', '  ')), min(concat(body, NULL)) > '' FROM logs", "2000 | true"),
+        (
+            "SELECT replace('a-b', '-', '--'), concat_ws(',', 'a', NULL, 'b'), concat('a', 1)",
+            "a--b | a,b | a1",
+        ),
+        (
+            "SELECT array_to_string(array_repeat(7, 3), '+'), regexp_replace('aXbX', 'X', '-', 'g')",
+            "7+7+7 | a-b-",
+        ),
+        (
+            "SELECT max(length(repeat(body, 10))) > 0, max(upper(lpad(body, 1))) FROM logs",
+            "true | R",
+        ),
+        (
+            "SELECT count(DISTINCT replace(body, ' ', '  ')), min(concat(body, NULL)) > '' FROM logs",
+            "2000 | true",
+        ),
     ] {
         assert_eq!(rows(&cluster, query).await, [expected], "{query}");
     }
@@ -110,10 +150,22 @@ async fn a_dropped_answer_ends_its_query() {
         assert!(answer.stream.next().await.unwrap().is_ok());
     }
     let held = [
-        cluster.engine.sql(&tenant, "SELECT a.body FROM logs a, logs b").await.unwrap(),
-        cluster.engine.sql(&tenant, "SELECT a.body FROM logs a, logs b").await.unwrap(),
+        cluster
+            .engine
+            .sql(&tenant, "SELECT a.body FROM logs a, logs b")
+            .await
+            .unwrap(),
+        cluster
+            .engine
+            .sql(&tenant, "SELECT a.body FROM logs a, logs b")
+            .await
+            .unwrap(),
     ];
-    let waiting = tokio::time::timeout(Duration::from_millis(300), cluster.engine.sql(&tenant, "SELECT 1")).await;
+    let waiting = tokio::time::timeout(
+        Duration::from_millis(300),
+        cluster.engine.sql(&tenant, "SELECT 1"),
+    )
+    .await;
     assert!(waiting.is_err());
     drop(held);
     assert_eq!(rows(&cluster, "SELECT 1").await, ["1"]);
@@ -125,7 +177,10 @@ async fn deep_queries_do_not_overflow_the_stack() {
     let chain = |one: &str, by: &str, count: usize| vec![one; count].join(by);
     for query in [
         format!("SELECT {}", chain("1", "+", 950)),
-        format!("SELECT count(*) FROM logs WHERE {}", chain("body = 'x'", " OR ", 600)),
+        format!(
+            "SELECT count(*) FROM logs WHERE {}",
+            chain("body = 'x'", " OR ", 600)
+        ),
         chain("SELECT 1", " UNION ALL ", 450),
         format!("SELECT {}1{}", "(".repeat(500), ")".repeat(500)),
         format!("SELECT {}1", "- ".repeat(900)),
@@ -144,17 +199,38 @@ async fn evaluation_without_series_ends() {
     let ask = |query: &str, step: i64| {
         let query = Arc::new(Query::parse(query).unwrap());
         let params = Params::range(0, 10_000 * step, step);
-        cluster.engine.promql(&TenantSet::default(), query, params, Duration::MAX, Caching::Allowed)
+        cluster.engine.promql(
+            &TenantSet::default(),
+            query,
+            params,
+            Duration::MAX,
+            Caching::Allowed,
+        )
     };
     const ENDLESS: &str = "quantile_over_time(0.5, vector(time())[7d:1s])";
-    for query in [ENDLESS, "quantile_over_time(0.5, (nothing or vector(time()))[7d:1s])"] {
+    for query in [
+        ENDLESS,
+        "quantile_over_time(0.5, (nothing or vector(time()))[7d:1s])",
+    ] {
         let start = Instant::now();
         let error = ask(query, 1000).await.unwrap_err();
-        assert!(matches!(error, QueryError::Timeout(_)), "{query}: {error:?}");
-        assert!(start.elapsed() < Duration::from_secs(3), "{query}: {:?}", start.elapsed());
+        assert!(
+            matches!(error, QueryError::Timeout(_)),
+            "{query}: {error:?}"
+        );
+        assert!(
+            start.elapsed() < Duration::from_secs(3),
+            "{query}: {:?}",
+            start.elapsed()
+        );
     }
-    // Dropping the query must stop it too. The runtime waits for its threads at the end of this test.
-    assert!(tokio::time::timeout(Duration::from_millis(50), ask(ENDLESS, 1000)).await.is_err());
+    // Dropping the query must stop it too. The runtime waits for its threads at the end of this
+    // test.
+    assert!(
+        tokio::time::timeout(Duration::from_millis(50), ask(ENDLESS, 1000))
+            .await
+            .is_err()
+    );
     assert!(ask("1 + 1", 1).await.is_ok());
 }
 
@@ -168,20 +244,37 @@ async fn failures_on_data_are_execution_errors() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn queries_together_have_a_limit() {
     let (memory_bytes, total_memory_bytes) = (48 << 20, 56 << 20);
-    let options = EngineOptions { memory_bytes, total_memory_bytes, target_partitions: 1, ..Default::default() };
+    let options = EngineOptions {
+        memory_bytes,
+        total_memory_bytes,
+        target_partitions: 1,
+        ..Default::default()
+    };
     let cluster = Cluster::with(options).await;
     cluster.append(data::numbered("a", 0, 2000));
     let tenant = TenantSet::default();
     // Sorted rows stay in memory until they are read.
-    let sorted = "SELECT a.body || b.body AS x FROM logs a, (SELECT body FROM logs LIMIT 120) b ORDER BY x";
+    let sorted =
+        "SELECT a.body || b.body AS x FROM logs a, (SELECT body FROM logs LIMIT 120) b ORDER BY x";
     let mut first = cluster.engine.sql(&tenant, sorted).await.unwrap();
     assert!(first.stream.next().await.unwrap().is_ok());
     let crowded = |error: QueryError| {
         assert!(matches!(error, QueryError::Crowded(_)), "{error:?}");
-        assert!(error.retryable() && error.to_string().contains("query.total_memory_bytes"), "{error}");
+        assert!(
+            error.retryable() && error.to_string().contains("query.total_memory_bytes"),
+            "{error}"
+        );
     };
     let points = Arc::new(Query::parse("max_over_time(vector(1)[45m:1ms])").unwrap());
-    let ask = || cluster.engine.promql(&tenant, points.clone(), Params::instant(0), Duration::MAX, Caching::Off);
+    let ask = || {
+        cluster.engine.promql(
+            &tenant,
+            points.clone(),
+            Params::instant(0),
+            Duration::MAX,
+            Caching::Off,
+        )
+    };
     crowded(ask().await.unwrap_err());
     // Small queries still run.
     assert_eq!(rows(&cluster, "SELECT count(*) FROM logs").await, ["2000"]);

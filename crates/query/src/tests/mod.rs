@@ -1,5 +1,10 @@
 //! Tests the engine on an in-memory cluster.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::disallowed_methods)]
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::disallowed_methods
+)]
 
 mod cluster;
 mod counting;
@@ -33,7 +38,10 @@ use crate::QueryError;
 use cluster::Cluster;
 
 /// Returns the rows of an answer as text, cells separated by " | ", and the header.
-pub(crate) async fn table(cluster: &Cluster, query: &str) -> Result<(String, Vec<String>), QueryError> {
+pub(crate) async fn table(
+    cluster: &Cluster,
+    query: &str,
+) -> Result<(String, Vec<String>), QueryError> {
     table_of(cluster, &TenantSet::default(), query).await
 }
 
@@ -44,15 +52,36 @@ pub(crate) async fn table_of(
     query: &str,
 ) -> Result<(String, Vec<String>), QueryError> {
     let answer = cluster.engine.sql(tenants, query).await?;
-    let header = answer.schema.fields().iter().map(|f| f.name().clone()).collect::<Vec<_>>().join(" | ");
-    let batches: Vec<RecordBatch> = answer.stream.try_collect().await.map_err(|error| QueryError::of_stream(&error))?;
+    let header = answer
+        .schema
+        .fields()
+        .iter()
+        .map(|f| f.name().clone())
+        .collect::<Vec<_>>()
+        .join(" | ");
+    let batches: Vec<RecordBatch> = answer
+        .stream
+        .try_collect()
+        .await
+        .map_err(|error| QueryError::of_stream(&error))?;
     let mut rows = Vec::new();
     for batch in &batches {
         for row in 0..batch.num_rows() {
             let cell = |column: &arrow_array::ArrayRef| {
-                if column.is_null(row) { "NULL".to_owned() } else { array_value_to_string(column, row).unwrap() }
+                if column.is_null(row) {
+                    "NULL".to_owned()
+                } else {
+                    array_value_to_string(column, row).unwrap()
+                }
             };
-            rows.push(batch.columns().iter().map(cell).collect::<Vec<_>>().join(" | "));
+            rows.push(
+                batch
+                    .columns()
+                    .iter()
+                    .map(cell)
+                    .collect::<Vec<_>>()
+                    .join(" | "),
+            );
         }
     }
     Ok((header, rows))
@@ -60,7 +89,10 @@ pub(crate) async fn table_of(
 
 /// Runs a query that must succeed, and returns its rows.
 pub(crate) async fn rows(cluster: &Cluster, query: &str) -> Vec<String> {
-    table(cluster, query).await.unwrap_or_else(|error| panic!("{query}: {error}")).1
+    table(cluster, query)
+        .await
+        .unwrap_or_else(|error| panic!("{query}: {error}"))
+        .1
 }
 
 /// Returns the error of a query that must fail.

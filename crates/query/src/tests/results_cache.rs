@@ -30,7 +30,13 @@ fn samples(name: &str, temporality: u8, minutes: Range<i64>) -> Batch {
     batch.common.resources.push(resource("shop"));
     batch.common.scopes.push(Scope::default());
     let metric_type = MetricType::Sum;
-    batch.metrics.push(Metric { name: name.into(), metric_type, temporality, monotonic: true, ..Default::default() });
+    batch.metrics.push(Metric {
+        name: name.into(),
+        metric_type,
+        temporality,
+        monotonic: true,
+        ..Default::default()
+    });
     for pod in 0..PODS {
         for minute in minutes.clone() {
             let key = batch.common.keys.id("pod");
@@ -52,7 +58,11 @@ fn samples(name: &str, temporality: u8, minutes: Range<i64>) -> Batch {
 }
 
 fn options(results_cache_bytes: usize) -> EngineOptions {
-    EngineOptions { target_partitions: 2, results_cache_bytes, ..Default::default() }
+    EngineOptions {
+        target_partitions: 2,
+        results_cache_bytes,
+        ..Default::default()
+    }
 }
 
 /// Returns a cluster, and an engine over it without a results cache.
@@ -64,7 +74,14 @@ async fn cluster() -> (Cluster, Arc<Engine>) {
 
 /// Returns the series of an answer, one line each, and the samples that were read for it.
 async fn ask(engine: &Arc<Engine>, query: &str, params: Params) -> (Vec<String>, u64) {
-    ask_as(engine, &TenantSet::default(), query, params, Caching::Allowed).await
+    ask_as(
+        engine,
+        &TenantSet::default(),
+        query,
+        params,
+        Caching::Allowed,
+    )
+    .await
 }
 
 async fn ask_as(
@@ -75,11 +92,19 @@ async fn ask_as(
     caching: Caching,
 ) -> (Vec<String>, u64) {
     let parsed = Arc::new(Query::parse(query).unwrap());
-    let asked = engine.promql(tenant, parsed, params, Duration::from_secs(30), caching).await;
-    let answer = asked.unwrap_or_else(|error| panic!("{query}: {error}")).answer;
-    let Value::Matrix(series) = answer.value else { panic!("{query}: {:?}", answer.value) };
-    let mut lines: Vec<String> =
-        series.iter().map(|one| format!("{} {:?} {:?}", one.labels, one.floats, one.histograms)).collect();
+    let asked = engine
+        .promql(tenant, parsed, params, Duration::from_secs(30), caching)
+        .await;
+    let answer = asked
+        .unwrap_or_else(|error| panic!("{query}: {error}"))
+        .answer;
+    let Value::Matrix(series) = answer.value else {
+        panic!("{query}: {:?}", answer.value)
+    };
+    let mut lines: Vec<String> = series
+        .iter()
+        .map(|one| format!("{} {:?} {:?}", one.labels, one.floats, one.histograms))
+        .collect();
     lines.extend(answer.annotations.warnings);
     lines.extend(answer.annotations.infos);
     (lines, answer.stats.samples)
@@ -108,18 +133,30 @@ async fn only_new_steps_are_evaluated() {
         "absent(requests_total) or requests_total > 1000",
         "rate({__name__=\"requests_total\"}[5m]) * on (job) group_left (host_cpus) target_info",
     ] {
-        // The query window moves forward by a minute and by half a minute, then back by an hour, then far ahead.
+        // The query window moves forward by a minute and by half a minute, then back by an hour,
+        // then far ahead.
         let day = 0..6 * HOUR + 5;
         let (first, all) = ask(&cluster.engine, query, minutes(day.clone())).await;
-        assert_eq!(first, ask(&fresh, query, minutes(day.clone())).await.0, "{query}");
+        assert_eq!(
+            first,
+            ask(&fresh, query, minutes(day.clone())).await.0,
+            "{query}"
+        );
         for (from, to) in [(0, 365), (1, 366), (2, 369), (10, 200), (61, 369), (0, 369)] {
             let (again, few) = ask(&cluster.engine, query, minutes(from..to)).await;
             let (expected, _) = ask(&fresh, query, minutes(from..to)).await;
             assert_eq!(again, expected, "{query} from {from} to {to}");
-            assert!(few * 4 < all, "{query} from {from} to {to}: {few} of {all} samples were read again");
+            assert!(
+                few * 4 < all,
+                "{query} from {from} to {to}: {few} of {all} samples were read again"
+            );
         }
         let half = Params::range(millis(1) + 30_000, millis(366) + 30_000, 60_000);
-        assert_eq!(ask(&cluster.engine, query, half.clone()).await.0, ask(&fresh, query, half).await.0, "{query}");
+        assert_eq!(
+            ask(&cluster.engine, query, half.clone()).await.0,
+            ask(&fresh, query, half).await.0,
+            "{query}"
+        );
     }
 }
 
@@ -137,13 +174,17 @@ async fn whatever_changes_is_seen_at_once() {
         id: 1,
         tenant: "default".into(),
         signal: v1::Signal::from(Signal::Metrics).into(),
-        selector: Some(v1::Selector { service: "shop".into(), ..Default::default() }),
+        selector: Some(v1::Selector {
+            service: "shop".into(),
+            ..Default::default()
+        }),
         min_time: START + 30 * MINUTE,
         max_time: START + 40 * MINUTE,
         created_at: 0,
         not_before: 0,
     };
-    // Each case: the event, whether it changes the result, and whether everything is cached again afterwards.
+    // Each case: the event, whether it changes the result, and whether everything is cached again
+    // afterwards.
     for (event, changes, settles) in [
         ("nothing", false, true),
         ("a late sample in the tail", true, false),
@@ -159,15 +200,32 @@ async fn whatever_changes_is_seen_at_once() {
             "a delete" => cluster.delete(delete.clone()).await,
             "its end" => cluster.end_delete(1).await,
             "a block is merged" => {
-                let merged = v1::Block { path: "merged.parquet".into(), ..(*second).clone() };
-                let (from, to) = (Path::from(second.path.as_str()), Path::from("merged.parquet"));
+                let merged = v1::Block {
+                    path: "merged.parquet".into(),
+                    ..(*second).clone()
+                };
+                let (from, to) = (
+                    Path::from(second.path.as_str()),
+                    Path::from("merged.parquet"),
+                );
                 cluster.fakes.store().copy(&from, &to).await.unwrap();
                 let removed_blocks = vec![second.path.clone()];
-                cluster.change(v1::Change { removed_blocks, blocks: vec![merged], ..Default::default() }).await;
+                cluster
+                    .change(v1::Change {
+                        removed_blocks,
+                        blocks: vec![merged],
+                        ..Default::default()
+                    })
+                    .await;
             }
             "a block is past its retention" => {
                 let removed_blocks = vec!["merged.parquet".to_owned()];
-                cluster.change(v1::Change { removed_blocks, ..Default::default() }).await;
+                cluster
+                    .change(v1::Change {
+                        removed_blocks,
+                        ..Default::default()
+                    })
+                    .await;
             }
             _ => {}
         }
@@ -177,7 +235,12 @@ async fn whatever_changes_is_seen_at_once() {
         assert_eq!(first.0 != before.0, changes, "{event}");
         let second = ask(&cluster.engine, RATE, range()).await;
         assert_eq!(second.0, expected, "{event}, again");
-        assert_eq!(second.1 * 4 < whole, settles, "{event}: {} of {whole} samples", second.1);
+        assert_eq!(
+            second.1 * 4 < whole,
+            settles,
+            "{event}: {} of {whole} samples",
+            second.1
+        );
         before = second;
     }
 }
@@ -189,14 +252,25 @@ async fn some_queries_are_never_kept() {
     cluster.append(samples("changes", 1, 0..6 * HOUR));
     cluster.flush(Signal::Metrics, true).await.unwrap();
     // Deltas are summed from the first one that is read.
-    for query in
-        ["changes_total", "sum(changes_total) + sum(requests_total)", "requests_total @ end()", "sort(requests_total)"]
-    {
+    for query in [
+        "changes_total",
+        "sum(changes_total) + sum(requests_total)",
+        "requests_total @ end()",
+        "sort(requests_total)",
+    ] {
         let (_, all) = ask(&cluster.engine, query, minutes(0..6 * HOUR)).await;
         let (again, same) = ask(&cluster.engine, query, minutes(0..6 * HOUR)).await;
-        assert_eq!((again, same), (ask(&fresh, query, minutes(0..6 * HOUR)).await.0, all), "{query}");
+        assert_eq!(
+            (again, same),
+            (ask(&fresh, query, minutes(0..6 * HOUR)).await.0, all),
+            "{query}"
+        );
         let (part, _) = ask(&cluster.engine, query, minutes(HOUR..5 * HOUR)).await;
-        assert_eq!(part, ask(&fresh, query, minutes(HOUR..5 * HOUR)).await.0, "{query}");
+        assert_eq!(
+            part,
+            ask(&fresh, query, minutes(HOUR..5 * HOUR)).await.0,
+            "{query}"
+        );
     }
     // Queries with caching off, or from another tenant, do not use the cached values either.
     let (default, other) = (TenantSet::default(), TenantSet::parse("other").unwrap());
@@ -204,14 +278,28 @@ async fn some_queries_are_never_kept() {
     let before = engine.results_cache.bytes();
     let (expected, all) = ask_as(engine, &default, RATE, minutes(0..6 * HOUR), Caching::Off).await;
     assert_eq!(engine.results_cache.bytes(), before);
-    assert_eq!(ask(engine, RATE, minutes(0..6 * HOUR)).await, (expected.clone(), all));
+    assert_eq!(
+        ask(engine, RATE, minutes(0..6 * HOUR)).await,
+        (expected.clone(), all)
+    );
     assert!(engine.results_cache.bytes() > before);
-    assert_eq!(ask_as(engine, &default, RATE, minutes(0..6 * HOUR), Caching::Off).await, (expected.clone(), all));
+    assert_eq!(
+        ask_as(engine, &default, RATE, minutes(0..6 * HOUR), Caching::Off).await,
+        (expected.clone(), all)
+    );
     let nothing: Vec<String> = Vec::new();
-    assert_eq!(ask_as(engine, &other, RATE, minutes(0..6 * HOUR), Caching::Allowed).await.0, nothing);
+    assert_eq!(
+        ask_as(engine, &other, RATE, minutes(0..6 * HOUR), Caching::Allowed)
+            .await
+            .0,
+        nothing
+    );
     // A missing tail may hold late samples.
     cluster.lose("metrics-0001", Away::Unreachable);
-    assert_eq!(ask(engine, RATE, minutes(0..6 * HOUR)).await, (expected.clone(), all));
+    assert_eq!(
+        ask(engine, RATE, minutes(0..6 * HOUR)).await,
+        (expected.clone(), all)
+    );
     cluster.fakes.away.lock().unwrap().clear();
     let (again, few) = ask(engine, RATE, minutes(0..6 * HOUR)).await;
     assert_eq!(again, expected);
@@ -236,12 +324,16 @@ async fn bytes_are_bounded() {
     assert!(kept > 50_000, "{kept}");
     // A result that is too large to cache evicts no other entry.
     let before = cluster.engine.results_cache.bytes();
-    let step = Params { step_ms: 1000, ..minutes(0..6 * HOUR) };
+    let step = Params {
+        step_ms: 1000,
+        ..minutes(0..6 * HOUR)
+    };
     ask(&cluster.engine, "requests_total", step.clone()).await;
     assert_eq!(cluster.engine.results_cache.bytes(), before);
 }
 
-/// Values of delta temporality are added up from the beginning of the day, whatever range is asked for.
+/// Values of delta temporality are added up from the beginning of the day, whatever range is asked
+/// for.
 #[tokio::test]
 async fn changes_have_come_to_the_same_whatever_is_asked() {
     let (cluster, fresh) = cluster().await;
@@ -249,35 +341,67 @@ async fn changes_have_come_to_the_same_whatever_is_asked() {
     let midnight = (millis(0) / day_ms + 1) * day_ms;
     let all = 0..26 * HOUR;
     let come_to = |time: i64| -> f64 {
-        let of_day = all.clone().filter(|minute| millis(*minute) / day_ms == time / day_ms && millis(*minute) <= time);
+        let of_day = all
+            .clone()
+            .filter(|minute| millis(*minute) / day_ms == time / day_ms && millis(*minute) <= time);
         of_day.map(|minute| (60 * minute) as f64).sum()
     };
     let value = async |query: &str, from: i64, at: i64| -> f64 {
         let parsed = Arc::new(Query::parse(query).unwrap());
         let params = Params::range(from, at, 60_000);
-        let asked = fresh.promql(&TenantSet::default(), parsed, params, Duration::from_secs(30), Caching::Allowed);
-        let Value::Matrix(series) = asked.await.unwrap().answer.value else { panic!("{query}") };
+        let asked = fresh.promql(
+            &TenantSet::default(),
+            parsed,
+            params,
+            Duration::from_secs(30),
+            Caching::Allowed,
+        );
+        let Value::Matrix(series) = asked.await.unwrap().answer.value else {
+            panic!("{query}")
+        };
         assert_eq!(series.len(), 1, "{query}: {series:?}");
-        series[0].floats.iter().find(|(time, _)| *time == at).unwrap().1
+        series[0]
+            .floats
+            .iter()
+            .find(|(time, _)| *time == at)
+            .unwrap()
+            .1
     };
     cluster.append(samples("changed", 1, 0..13 * HOUR));
     cluster.flush(Signal::Metrics, true).await.unwrap();
     cluster.append(samples("changed", 1, 13 * HOUR..26 * HOUR));
     let one = r#"changed_total{pod="pod-0"}"#;
-    for at in [millis(3 * HOUR), midnight - 60_000, midnight, midnight + 60_000, millis(25 * HOUR)] {
+    for at in [
+        millis(3 * HOUR),
+        midnight - 60_000,
+        midnight,
+        midnight + 60_000,
+        millis(25 * HOUR),
+    ] {
         let at = millis((at - millis(0)) / 60_000);
         for from in [at, at - 60_000, at - 90 * 60_000, millis(0)] {
-            assert_eq!(value(one, from, at).await, come_to(at), "from {from} at {at}");
+            assert_eq!(
+                value(one, from, at).await,
+                come_to(at),
+                "from {from} at {at}"
+            );
         }
         if at - 3_600_000 >= midnight || at < midnight {
             let hour = come_to(at) - come_to(at - 3_600_000);
-            assert_eq!(value(&format!("{one} - {one} offset 1h"), at, at).await, hour, "at {at}");
+            assert_eq!(
+                value(&format!("{one} - {one} offset 1h"), at, at).await,
+                hour,
+                "at {at}"
+            );
         }
         // `increase` works across midnight.
         let increase = value(&format!("increase({one}[10m])"), at, at).await;
         let minute = (at - millis(0)) / 60_000;
         let changes: i64 = (minute - 8..=minute).map(|minute| 60 * minute).sum();
         let extrapolated = changes as f64 * 10.0 / 9.0;
-        assert!((increase / extrapolated - 1.0).abs() < 0.2, "{increase} and {extrapolated} at {at}");
+        assert!(
+            (increase / extrapolated - 1.0).abs() < 0.2,
+            "{increase} and {extrapolated} at {at}"
+        );
     }
 }

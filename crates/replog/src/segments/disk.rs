@@ -17,7 +17,8 @@ use crate::group_log::StateKey;
 use crate::states::{Db, States};
 use crate::{Error, StoreOptions};
 
-/// The database key of the next family number. It cannot collide with a group's key, as no group name begins with NUL.
+/// The database key of the next family number. It cannot collide with a group's key, as no group
+/// name begins with NUL.
 const NEXT_FAMILY: &[u8] = b"\0n";
 /// The maximum number of entries that a scan looks up at a time.
 const SCAN_ENTRIES: usize = 256;
@@ -39,8 +40,13 @@ fn family_key(name: &str) -> Vec<u8> {
 }
 
 impl SegmentDisk {
-    /// Opens the segment files, which are stored next to the database, and rebuilds the in-memory index from them.
-    pub fn open(path: &Path, db: Arc<States>, options: &StoreOptions) -> Result<(Self, SegmentWriter), Error> {
+    /// Opens the segment files, which are stored next to the database, and rebuilds the in-memory
+    /// index from them.
+    pub fn open(
+        path: &Path,
+        db: Arc<States>,
+        options: &StoreOptions,
+    ) -> Result<(Self, SegmentWriter), Error> {
         let directory = path.join("segments");
         let place = directory.display().to_string();
         let storage = |e: std::io::Error| Error::storage(&place, e);
@@ -50,11 +56,16 @@ impl SegmentDisk {
         for (name, id) in families(&db).map_err(|e| Error::storage(&place, e))? {
             index.add_family(&name, id);
         }
-        let mut writer =
-            SegmentWriter::new(directory.clone(), options.segment_bytes, options.direct_io, db.space.clone())
-                .map_err(storage)?;
+        let mut writer = SegmentWriter::new(
+            directory.clone(),
+            options.segment_bytes,
+            options.direct_io,
+            db.space.clone(),
+        )
+        .map_err(storage)?;
         replay(&directory, &mut index, &mut writer)?;
-        // A family's number is stored before its first entry. So an unknown number means that the database lost writes.
+        // A family's number is stored before its first entry. So an unknown number means that the
+        // database lost writes.
         if index.last_family() >= next_family(&db).map_err(|e| Error::storage(&place, e))? {
             let what = "there are entries of groups that the database beside it does not know: it lost its last writes";
             return Err(Error::corrupt(&place, None, what.to_owned()));
@@ -62,7 +73,10 @@ impl SegmentDisk {
         if index.families().next().is_some() && !index.has_segments() {
             tracing::warn!(%place, "groups are known, and there is no entry of any: a node whose entries were deleted leads nothing");
         }
-        let disk = Self { db, index: Arc::new(Mutex::new(index)) };
+        let disk = Self {
+            db,
+            index: Arc::new(Mutex::new(index)),
+        };
         for name in disk.families().map_err(|e| Error::storage(&place, e))? {
             disk.forget_trimmed(&name)?;
         }
@@ -70,10 +84,14 @@ impl SegmentDisk {
     }
 
     fn forget_trimmed(&self, name: &str) -> Result<(), Error> {
-        let trimmed = self.state(&StateKey::Purged.of(name)).map_err(|e| Error::storage(name, e))?;
+        let trimmed = self
+            .state(&StateKey::Purged.of(name))
+            .map_err(|e| Error::storage(name, e))?;
         let trimmed = trimmed.map(|value| Reader::new(value).log_id()).transpose();
         // Ignore an unreadable trim position here. Opening the group reports the error.
-        let Ok(Some(trimmed)) = trimmed else { return Ok(()) };
+        let Ok(Some(trimmed)) = trimmed else {
+            return Ok(());
+        };
         let mut index = self.index.lock();
         if let Some(id) = index.id(name) {
             index.remove(id, ..=trimmed.index);
@@ -82,24 +100,34 @@ impl SegmentDisk {
     }
 
     fn write(&self, batch: WriteBatch) -> Result<(), DiskError> {
-        self.db.put(batch, true).map_err(|error| DiskError::Failed(error.to_string()))
+        self.db
+            .put(batch, true)
+            .map_err(|error| DiskError::Failed(error.to_string()))
     }
 
-    /// Returns the file locations of up to `SCAN_ENTRIES` entries from the start of a position range. A returned
-    /// segment stays readable even if the writer releases it later.
-    fn places(&self, family: &str, range: Range<u64>) -> Result<Vec<(u64, Place, Arc<Segment>)>, DiskError> {
+    /// Returns the file locations of up to `SCAN_ENTRIES` entries from the start of a position
+    /// range. A returned segment stays readable even if the writer releases it later.
+    fn places(
+        &self,
+        family: &str,
+        range: Range<u64>,
+    ) -> Result<Vec<(u64, Place, Arc<Segment>)>, DiskError> {
         let index = self.index.lock();
         let found = index.family(family).ok_or(DiskError::NoFamily)?;
         if range.is_empty() {
             return Ok(Vec::new());
         }
         let found = found.entries.range(range).take(SCAN_ENTRIES);
-        Ok(found.filter_map(|(at, place)| Some((*at, *place, index.segment(place.segment)?))).collect())
+        Ok(found
+            .filter_map(|(at, place)| Some((*at, *place, index.segment(place.segment)?)))
+            .collect())
     }
 }
 
 fn next_family(db: &Db) -> Result<u64, DiskError> {
-    let next = db.get(NEXT_FAMILY)?.and_then(|value| Some(u64::from_le_bytes(value[..].try_into().ok()?)));
+    let next = db
+        .get(NEXT_FAMILY)?
+        .and_then(|value| Some(u64::from_le_bytes(value[..].try_into().ok()?)));
     Ok(next.unwrap_or(1))
 }
 
@@ -107,9 +135,15 @@ fn families(db: &Db) -> Result<Vec<(String, u64)>, DiskError> {
     let mut found = Vec::new();
     for state in db.iterator(rocksdb::IteratorMode::Start) {
         let (key, value) = state?;
-        let Some(name) = key.strip_suffix(b"\0f") else { continue };
-        let id = <[u8; 8]>::try_from(&value[..]).map_err(|_| DiskError::Failed("a family has no number".to_owned()))?;
-        found.push((String::from_utf8_lossy(name).into_owned(), u64::from_le_bytes(id)));
+        let Some(name) = key.strip_suffix(b"\0f") else {
+            continue;
+        };
+        let id = <[u8; 8]>::try_from(&value[..])
+            .map_err(|_| DiskError::Failed("a family has no number".to_owned()))?;
+        found.push((
+            String::from_utf8_lossy(name).into_owned(),
+            u64::from_le_bytes(id),
+        ));
     }
     Ok(found)
 }
@@ -128,8 +162,8 @@ impl Disk for SegmentDisk {
         self.index.lock().id(family).is_some()
     }
 
-    /// Creates a family with a new number. Numbers are never reused, because segments may still hold entries of a
-    /// dropped family.
+    /// Creates a family with a new number. Numbers are never reused, because segments may still
+    /// hold entries of a dropped family.
     fn create_family(&self, family: &str) -> Result<(), DiskError> {
         // Hold the lock throughout, so that two new families cannot get the same number.
         let mut index = self.index.lock();
@@ -150,14 +184,24 @@ impl Disk for SegmentDisk {
         Ok(())
     }
 
-    /// Reads a state value. For the commit position it also checks the segments, which may be newer than the database.
+    /// Reads a state value. For the commit position it also checks the segments, which may be newer
+    /// than the database.
     fn state(&self, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
         let stored = self.db.get(key)?.map(Bytes::from);
-        let Some(name) = key.strip_suffix(StateKey::Committed.suffix()) else { return Ok(stored) };
+        let Some(name) = key.strip_suffix(StateKey::Committed.suffix()) else {
+            return Ok(stored);
+        };
         let index = self.index.lock();
-        let in_frames = std::str::from_utf8(name).ok().and_then(|name| index.family(name)?.committed);
-        let Some(in_frames) = in_frames else { return Ok(stored) };
-        let newer = stored.clone().and_then(|value| Reader::new(value).log_id().ok()).is_some_and(|id| id > in_frames);
+        let in_frames = std::str::from_utf8(name)
+            .ok()
+            .and_then(|name| index.family(name)?.committed);
+        let Some(in_frames) = in_frames else {
+            return Ok(stored);
+        };
+        let newer = stored
+            .clone()
+            .and_then(|value| Reader::new(value).log_id().ok())
+            .is_some_and(|id| id > in_frames);
         if newer {
             return Ok(stored);
         }
@@ -172,8 +216,11 @@ impl Disk for SegmentDisk {
         self.write(batch)?;
         let mut index = self.index.lock();
         for key in keys {
-            let name = key.strip_suffix(StateKey::Committed.suffix()).and_then(|name| std::str::from_utf8(name).ok());
-            name.into_iter().for_each(|name| index.forget_committed(name));
+            let name = key
+                .strip_suffix(StateKey::Committed.suffix())
+                .and_then(|name| std::str::from_utf8(name).ok());
+            name.into_iter()
+                .for_each(|name| index.forget_committed(name));
         }
         Ok(())
     }
@@ -181,17 +228,29 @@ impl Disk for SegmentDisk {
     fn first_key(&self, family: &str, position: u64) -> Result<Option<Vec<u8>>, DiskError> {
         let index = self.index.lock();
         let entries = &index.family(family).ok_or(DiskError::NoFamily)?.entries;
-        Ok(entries.range(position..).next().map(|(at, _)| at.to_be_bytes().to_vec()))
+        Ok(entries
+            .range(position..)
+            .next()
+            .map(|(at, _)| at.to_be_bytes().to_vec()))
     }
 
     fn last(&self, family: &str) -> Result<Option<(Vec<u8>, Bytes)>, DiskError> {
         let last = {
             let index = self.index.lock();
-            let last = index.family(family).ok_or(DiskError::NoFamily)?.entries.last_key_value();
+            let last = index
+                .family(family)
+                .ok_or(DiskError::NoFamily)?
+                .entries
+                .last_key_value();
             last.and_then(|(at, place)| Some((*at, *place, index.segment(place.segment)?)))
         };
-        let Some((at, place, segment)) = last else { return Ok(None) };
-        Ok(Some((at.to_be_bytes().to_vec(), read(&segment, &place)?.into())))
+        let Some((at, place, segment)) = last else {
+            return Ok(None);
+        };
+        Ok(Some((
+            at.to_be_bytes().to_vec(),
+            read(&segment, &place)?.into(),
+        )))
     }
 
     fn scan(
@@ -205,7 +264,9 @@ impl Disk for SegmentDisk {
         loop {
             // The visitor takes its own locks, so do not call it under the index lock.
             let places = self.places(family, next..end)?;
-            let Some((last, ..)) = places.last() else { return Ok(()) };
+            let Some((last, ..)) = places.last() else {
+                return Ok(());
+            };
             next = last + 1;
             for (at, place, segment) in &places {
                 if !visit(&at.to_be_bytes(), &read(segment, place)?) {

@@ -1,4 +1,5 @@
-//! The format of segment files. A segment is a sequence of frames. Each frame holds the data of one synced write.
+//! The format of segment files. A segment is a sequence of frames. Each frame holds the data of one
+//! synced write.
 //!
 //! | bytes of a frame | content |
 //! |---|---|
@@ -11,8 +12,9 @@
 //! | 24..28 | crc32c over bytes 0..24 and the table |
 //! | 28.. | the table, then the records in table order, then zeros up to a multiple of 4,096 bytes |
 //!
-//! The table is a list of [`Item`]s. Each item has one byte for its kind, followed by its fields. Numbers are
-//! little-endian. Each record has its own checksum (see [`crate::record`]), which is verified when the record is read.
+//! The table is a list of [`Item`]s. Each item has one byte for its kind, followed by its fields.
+//! Numbers are little-endian. Each record has its own checksum (see [`crate::record`]), which is
+//! verified when the record is read.
 
 use bytes::{Buf, BufMut, Bytes};
 
@@ -32,9 +34,18 @@ const CHECKSUM_AT: usize = 24;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Item {
     /// An entry. It replaces all entries of the family at or after this position.
-    Entry { family: u64, position: u64, length: u32 },
-    /// An entry copied from an older segment to free that segment. Unlike a new entry, it keeps later entries in place.
-    Moved { family: u64, position: u64, length: u32 },
+    Entry {
+        family: u64,
+        position: u64,
+        length: u32,
+    },
+    /// An entry copied from an older segment to free that segment. Unlike a new entry, it keeps
+    /// later entries in place.
+    Moved {
+        family: u64,
+        position: u64,
+        length: u32,
+    },
     /// Removes the family's entries at and after this position.
     Truncate { family: u64, from: u64 },
     /// The family's entries are committed at least up to this log id.
@@ -52,11 +63,19 @@ impl Item {
             numbers.iter().for_each(|number| out.put_u64_le(*number));
         };
         match *self {
-            Item::Entry { family, position, length } => {
+            Item::Entry {
+                family,
+                position,
+                length,
+            } => {
                 numbers(1, &[family, position]);
                 out.put_u32_le(length);
             }
-            Item::Moved { family, position, length } => {
+            Item::Moved {
+                family,
+                position,
+                length,
+            } => {
                 numbers(2, &[family, position]);
                 out.put_u32_le(length);
             }
@@ -72,17 +91,35 @@ impl Item {
 
     fn read(reader: &mut Reader) -> Result<Self, Malformed> {
         Ok(match reader.u8()? {
-            1 => Item::Entry { family: reader.u64()?, position: reader.u64()?, length: reader.u32()? },
-            2 => Item::Moved { family: reader.u64()?, position: reader.u64()?, length: reader.u32()? },
-            3 => Item::Truncate { family: reader.u64()?, from: reader.u64()? },
-            4 => Item::Committed { family: reader.u64()?, id: reader.log_id()? },
-            5 => Item::Follows { segment: reader.u64()?, end: reader.u64()? },
+            1 => Item::Entry {
+                family: reader.u64()?,
+                position: reader.u64()?,
+                length: reader.u32()?,
+            },
+            2 => Item::Moved {
+                family: reader.u64()?,
+                position: reader.u64()?,
+                length: reader.u32()?,
+            },
+            3 => Item::Truncate {
+                family: reader.u64()?,
+                from: reader.u64()?,
+            },
+            4 => Item::Committed {
+                family: reader.u64()?,
+                id: reader.log_id()?,
+            },
+            5 => Item::Follows {
+                segment: reader.u64()?,
+                end: reader.u64()?,
+            },
             6 => Item::Closed,
             _ => return Err(Malformed::Value("kind of item")),
         })
     }
 
-    /// Returns the size in bytes of the encoded entry that this item describes, or 0 if the item is not an entry.
+    /// Returns the size in bytes of the encoded entry that this item describes, or 0 if the item is
+    /// not an entry.
     pub fn length(&self) -> u64 {
         match self {
             Item::Entry { length, .. } | Item::Moved { length, .. } => u64::from(*length),
@@ -99,7 +136,8 @@ pub(crate) struct Draft {
     bytes: usize,
 }
 
-/// The data to write for an item of a frame: nothing, an entry to encode, or an entry that is already encoded.
+/// The data to write for an item of a frame: nothing, an entry to encode, or an entry that is
+/// already encoded.
 enum Source {
     Nothing,
     Entry(Entry),
@@ -111,14 +149,19 @@ impl Draft {
         self.items.is_empty()
     }
 
-    /// Returns an upper bound on the frame's size. Only the membership entries of huge clusters can exceed it.
+    /// Returns an upper bound on the frame's size. Only the membership entries of huge clusters can
+    /// exceed it.
     pub fn len(&self) -> usize {
         (HEADER + self.items.len() * 40 + self.bytes).next_multiple_of(ALIGNMENT) + ALIGNMENT
     }
 
     /// Adds an entry and returns its approximate encoded size in bytes.
     pub fn entry(&mut self, family: u64, entry: &Entry) -> u64 {
-        let item = Item::Entry { family, position: entry.log_id.index, length: 0 };
+        let item = Item::Entry {
+            family,
+            position: entry.log_id.index,
+            length: 0,
+        };
         self.items.push((item, Source::Entry(entry.clone())));
         let length = record::stored_len(entry);
         self.bytes += length;
@@ -128,13 +171,27 @@ impl Draft {
     /// Adds an entry that is already encoded.
     pub fn record(&mut self, family: u64, position: u64, record: Bytes) {
         self.bytes += record.len();
-        self.items.push((Item::Entry { family, position, length: 0 }, Source::Record(record)));
+        self.items.push((
+            Item::Entry {
+                family,
+                position,
+                length: 0,
+            },
+            Source::Record(record),
+        ));
     }
 
     /// Adds an entry that is being moved from an older segment.
     pub fn moved(&mut self, family: u64, position: u64, record: Bytes) {
         self.bytes += record.len();
-        self.items.push((Item::Moved { family, position, length: 0 }, Source::Record(record)));
+        self.items.push((
+            Item::Moved {
+                family,
+                position,
+                length: 0,
+            },
+            Source::Record(record),
+        ));
     }
 
     /// Adds an item without entry data, such as a truncation, to the end of the frame's table.
@@ -150,13 +207,17 @@ impl Draft {
     /// Returns the position of the family's last entry in this frame, if any.
     pub fn last(&self, family: u64) -> Option<u64> {
         self.items.iter().rev().find_map(|(item, _)| match item {
-            Item::Entry { family: of, position, .. } if *of == family => Some(*position),
+            Item::Entry {
+                family: of,
+                position,
+                ..
+            } if *of == family => Some(*position),
             _ => None,
         })
     }
 
-    /// Encodes the frame into a buffer, at an address that is a multiple of [`ALIGNMENT`]. Returns the frame's offset
-    /// in the buffer, and its items with their record offsets in the frame.
+    /// Encodes the frame into a buffer, at an address that is a multiple of [`ALIGNMENT`]. Returns
+    /// the frame's offset in the buffer, and its items with their record offsets in the frame.
     pub fn encode(self, segment: u64, buffer: &mut Vec<u8>) -> (usize, Vec<(Item, u64)>) {
         buffer.clear();
         buffer.reserve(self.len() + 2 * ALIGNMENT);
@@ -193,7 +254,10 @@ impl Draft {
         header[20..24].copy_from_slice(&(records as u32).to_le_bytes());
         let crc = crc32c::crc32c_append(crc32c::crc32c(&header[..CHECKSUM_AT]), &table);
         header[CHECKSUM_AT..].copy_from_slice(&crc.to_le_bytes());
-        buffer.resize(start + (buffer.len() - start).next_multiple_of(ALIGNMENT), 0);
+        buffer.resize(
+            start + (buffer.len() - start).next_multiple_of(ALIGNMENT),
+            0,
+        );
         (align(buffer, start), items)
     }
 }
@@ -203,7 +267,8 @@ pub(super) fn misalignment(buffer: &[u8]) -> usize {
     buffer.as_ptr().addr().wrapping_neg() % ALIGNMENT
 }
 
-/// Moves the data at `start` to an aligned address if a reallocation has misaligned it. Returns the data's new offset.
+/// Moves the data at `start` to an aligned address if a reallocation has misaligned it. Returns the
+/// data's new offset.
 fn align(buffer: &mut Vec<u8>, start: usize) -> usize {
     if misalignment(buffer) == start {
         return start;
@@ -227,13 +292,17 @@ pub(crate) struct Header {
 impl Header {
     pub const LEN: usize = HEADER;
 
-    /// Reads a frame header, or returns `None` if `bytes` does not start with one. The checksum is not verified here,
-    /// because it also covers the frame's table.
+    /// Reads a frame header, or returns `None` if `bytes` does not start with one. The checksum is
+    /// not verified here, because it also covers the frame's table.
     pub fn read(bytes: &[u8]) -> Option<Self> {
         let mut rest = bytes.get(..HEADER)?.strip_prefix(MAGIC)?;
         rest.advance(4);
         let (segment, table, records) = (rest.get_u64_le(), rest.get_u32_le(), rest.get_u32_le());
-        Some(Header { segment, table: table as usize, records: u64::from(records) })
+        Some(Header {
+            segment,
+            table: table as usize,
+            records: u64::from(records),
+        })
     }
 
     /// Returns the offset of the records within the frame.
@@ -247,10 +316,13 @@ impl Header {
     }
 }
 
-/// Verifies a frame's header and returns the items of its table. A `Checksum` error means damage or a partial write.
+/// Verifies a frame's header and returns the items of its table. A `Checksum` error means damage or
+/// a partial write.
 pub(crate) fn read_table(bytes: &Bytes) -> Result<Vec<Item>, Malformed> {
     let header = Header::read(bytes).ok_or(Malformed::Value("magic"))?;
-    let table = bytes.get(HEADER..HEADER + header.table).ok_or(Malformed::Short)?;
+    let table = bytes
+        .get(HEADER..HEADER + header.table)
+        .ok_or(Malformed::Short)?;
     let crc = crc32c::crc32c_append(crc32c::crc32c(&bytes[..CHECKSUM_AT]), table);
     if bytes[CHECKSUM_AT..HEADER] != crc.to_le_bytes() {
         return Err(Malformed::Checksum);
@@ -277,11 +349,29 @@ mod tests {
     use crate::raft_types::{Content, LeaderId};
 
     fn draft() -> Draft {
-        let id = LogId::new(LeaderId { term: 3, node_id: 2 }, 41);
+        let id = LogId::new(
+            LeaderId {
+                term: 3,
+                node_id: 2,
+            },
+            41,
+        );
         let mut draft = Draft::default();
-        draft.push(Item::Follows { segment: 6, end: 8192 });
-        draft.push(Item::Truncate { family: 9, from: 41 });
-        draft.entry(9, &Entry { log_id: id, payload: Content::Normal(Payload::new("raw batch")) });
+        draft.push(Item::Follows {
+            segment: 6,
+            end: 8192,
+        });
+        draft.push(Item::Truncate {
+            family: 9,
+            from: 41,
+        });
+        draft.entry(
+            9,
+            &Entry {
+                log_id: id,
+                payload: Content::Normal(Payload::new("raw batch")),
+            },
+        );
         draft.push(Item::Committed { family: 9, id });
         draft.moved(4, 7, Bytes::from_static(b"as it was"));
         draft.push(Item::Closed);
@@ -293,14 +383,25 @@ mod tests {
         let (draft, mut buffer) = (draft(), Vec::new());
         let most = draft.len();
         let (start, items) = draft.encode(7, &mut buffer);
-        assert_eq!((buffer[start..].as_ptr().addr() % ALIGNMENT, (buffer.len() - start) % ALIGNMENT), (0, 0));
+        assert_eq!(
+            (
+                buffer[start..].as_ptr().addr() % ALIGNMENT,
+                (buffer.len() - start) % ALIGNMENT
+            ),
+            (0, 0)
+        );
         assert!(buffer.len() - start <= most);
         let frame = Bytes::copy_from_slice(&buffer[start..]);
         let header = Header::read(&frame).unwrap();
         assert_eq!((header.segment, header.frame()), (7, frame.len() as u64));
         let read = read_table(&frame).unwrap();
-        assert_eq!(read, items.iter().map(|(item, _)| *item).collect::<Vec<_>>());
-        let record = |at: usize| frame.slice(items[at].1 as usize..(items[at].1 + items[at].0.length()) as usize);
+        assert_eq!(
+            read,
+            items.iter().map(|(item, _)| *item).collect::<Vec<_>>()
+        );
+        let record = |at: usize| {
+            frame.slice(items[at].1 as usize..(items[at].1 + items[at].0.length()) as usize)
+        };
         assert_eq!(record(4), "as it was");
         let entry = record::decode(41, record(2)).unwrap();
         assert!(matches!(entry.payload, Content::Normal(payload) if payload.bytes == "raw batch"));
@@ -318,7 +419,10 @@ mod tests {
             assert!(read_table(&bad.into()).is_err(), "bit {bit}");
         }
         for len in 0..table {
-            assert!(read_table(&Bytes::copy_from_slice(&frame[..len])).is_err(), "length {len}");
+            assert!(
+                read_table(&Bytes::copy_from_slice(&frame[..len])).is_err(),
+                "length {len}"
+            );
         }
     }
 }

@@ -1,5 +1,6 @@
-//! The in-memory index of the segment files. It finds each entry by family and position. It also counts each segment's
-//! live bytes: the size of its entries that are neither trimmed nor truncated.
+//! The in-memory index of the segment files. It finds each entry by family and position. It also
+//! counts each segment's live bytes: the size of its entries that are neither trimmed nor
+//! truncated.
 
 use std::collections::BTreeMap;
 use std::ops::RangeBounds;
@@ -75,7 +76,9 @@ impl Index {
     }
 
     pub fn drop_family(&mut self, name: &str) {
-        let Some(id) = self.ids.remove(name) else { return };
+        let Some(id) = self.ids.remove(name) else {
+            return;
+        };
         self.remove(id, ..);
         self.families.remove(&id);
     }
@@ -87,7 +90,14 @@ impl Index {
     }
 
     pub fn add_segment(&mut self, segment: Arc<Segment>) {
-        self.segments.insert(segment.number, Held { segment, live: 0, bytes: 0 });
+        self.segments.insert(
+            segment.number,
+            Held {
+                segment,
+                live: 0,
+                bytes: 0,
+            },
+        );
     }
 
     /// Returns the segment with this number, or `None` if it was released.
@@ -95,21 +105,45 @@ impl Index {
         self.segments.get(&number).map(|held| held.segment.clone())
     }
 
-    /// Adds a frame to the index. Each item comes with the offset of its encoded entry in the segment. `end` is the
-    /// offset at which the frame ends.
+    /// Adds a frame to the index. Each item comes with the offset of its encoded entry in the
+    /// segment. `end` is the offset at which the frame ends.
     pub fn apply(&mut self, segment: u64, items: impl IntoIterator<Item = (Item, u64)>, end: u64) {
         if let Some(held) = self.segments.get_mut(&segment) {
             held.bytes = end;
         }
         for (item, offset) in items {
             match item {
-                Item::Entry { family, position, length } => {
+                Item::Entry {
+                    family,
+                    position,
+                    length,
+                } => {
                     self.remove(family, position..);
-                    self.put(family, position, Place { segment, offset, length });
+                    self.put(
+                        family,
+                        position,
+                        Place {
+                            segment,
+                            offset,
+                            length,
+                        },
+                    );
                 }
-                Item::Moved { family, position, length } => {
+                Item::Moved {
+                    family,
+                    position,
+                    length,
+                } => {
                     self.remove(family, position..=position);
-                    self.put(family, position, Place { segment, offset, length });
+                    self.put(
+                        family,
+                        position,
+                        Place {
+                            segment,
+                            offset,
+                            length,
+                        },
+                    );
                 }
                 Item::Truncate { family, from } => self.remove(family, from..),
                 Item::Committed { family, id } => {
@@ -125,7 +159,9 @@ impl Index {
     /// Records an entry's location. Does nothing if its family was dropped.
     fn put(&mut self, family: u64, position: u64, place: Place) {
         self.last_family = self.last_family.max(family);
-        let Some(family) = self.families.get_mut(&family) else { return };
+        let Some(family) = self.families.get_mut(&family) else {
+            return;
+        };
         family.entries.insert(position, place);
         if let Some(held) = self.segments.get_mut(&place.segment) {
             held.live += u64::from(place.length);
@@ -134,7 +170,9 @@ impl Index {
 
     /// Removes a family's entries at these positions from the index.
     pub fn remove(&mut self, family: u64, positions: impl RangeBounds<u64>) {
-        let Some(family) = self.families.get_mut(&family) else { return };
+        let Some(family) = self.families.get_mut(&family) else {
+            return;
+        };
         for (_, place) in family.entries.extract_if(positions, |_, _| true) {
             if let Some(held) = self.segments.get_mut(&place.segment) {
                 held.live -= u64::from(place.length);
@@ -144,28 +182,46 @@ impl Index {
 
     /// Returns the number of segments, and whether most of their data is no longer needed.
     pub fn crowding(&self) -> (usize, bool) {
-        let (live, bytes) = self.segments.values().fold((0, 0), |(l, b), held| (l + held.live, b + held.bytes));
+        let (live, bytes) = self
+            .segments
+            .values()
+            .fold((0, 0), |(l, b), held| (l + held.live, b + held.bytes));
         (self.segments.len(), live < bytes / 2)
     }
 
     /// Releases the oldest segment before `current` if it has no live entries.
     pub fn give_up(&mut self, current: u64) -> Option<Arc<Segment>> {
-        let oldest = self.segments.first_entry().filter(|oldest| *oldest.key() < current && oldest.get().live == 0)?;
+        let oldest = self
+            .segments
+            .first_entry()
+            .filter(|oldest| *oldest.key() < current && oldest.get().live == 0)?;
         Some(oldest.remove().segment)
     }
 
     /// Returns whether [`give_up`](Self::give_up) would release a segment.
     pub fn can_give_up(&self, current: u64) -> bool {
-        self.segments.first_key_value().is_some_and(|(number, held)| *number < current && held.live == 0)
+        self.segments
+            .first_key_value()
+            .is_some_and(|(number, held)| *number < current && held.live == 0)
     }
 
     /// Returns the oldest segment before `current`, and its live entries.
     pub fn oldest(&self, current: u64) -> Option<(Arc<Segment>, Vec<Wanted>)> {
-        let (number, held) = self.segments.first_key_value().filter(|(number, _)| **number < current)?;
+        let (number, held) = self
+            .segments
+            .first_key_value()
+            .filter(|(number, _)| **number < current)?;
         let mut wanted = Vec::new();
         for (id, family) in &self.families {
-            let here = family.entries.iter().filter(|(_, place)| place.segment == *number);
-            wanted.extend(here.map(|(position, place)| Wanted { family: *id, position: *position, place: *place }));
+            let here = family
+                .entries
+                .iter()
+                .filter(|(_, place)| place.segment == *number);
+            wanted.extend(here.map(|(position, place)| Wanted {
+                family: *id,
+                position: *position,
+                place: *place,
+            }));
         }
         Some((held.segment.clone(), wanted))
     }

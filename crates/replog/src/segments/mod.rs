@@ -1,10 +1,10 @@
-//! Stores log entries in a sequence of segment files that all groups share, with an index in memory. Each entry is
-//! written once. Earlier releases kept entries in RocksDB, which wrote each one twice: to its write-ahead log and to a
-//! table. `loadtest/README.md` has the measurement.
+//! Stores log entries in a sequence of segment files that all groups share, with an index in
+//! memory. Each entry is written once. Earlier releases kept entries in RocksDB, which wrote each
+//! one twice: to its write-ahead log and to a table. `loadtest/README.md` has the measurement.
 //!
-//! An entry is live until it is trimmed or truncated. A segment is released (deleted or reused) once it has no live
-//! entries and all older segments are released. If a few live entries prevent the release of many segments, the writer
-//! moves those entries to the newest segment.
+//! An entry is live until it is trimmed or truncated. A segment is released (deleted or reused)
+//! once it has no live entries and all older segments are released. If a few live entries prevent
+//! the release of many segments, the writer moves those entries to the newest segment.
 
 mod disk;
 mod files;

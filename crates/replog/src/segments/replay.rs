@@ -1,8 +1,9 @@
 //! Rebuilds the index at startup from the table in each frame, without loading the records.
 //!
-//! A frame is written only after the previous one is durable. So only the very last frame can be incomplete. It was
-//! never acknowledged, so it is skipped. Damage anywhere else is an error. Missing frames are detected too, because
-//! each segment's first frame records where the previous segment ends.
+//! A frame is written only after the previous one is durable. So only the very last frame can be
+//! incomplete. It was never acknowledged, so it is skipped. Damage anywhere else is an error.
+//! Missing frames are detected too, because each segment's first frame records where the previous
+//! segment ends.
 
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -18,14 +19,19 @@ use crate::{Error, record};
 
 /// A frame whose table of items was written completely.
 struct Frame {
-    /// The items of the frame's table, each with the offset of its encoded entry in the segment file.
+    /// The items of the frame's table, each with the offset of its encoded entry in the segment
+    /// file.
     items: Vec<(Item, u64)>,
     offset: u64,
     end: u64,
 }
 
 /// Reads all segments of a directory into an index, and positions the writer after them.
-pub(crate) fn replay(directory: &Path, index: &mut Index, writer: &mut SegmentWriter) -> Result<(), Error> {
+pub(crate) fn replay(
+    directory: &Path,
+    index: &mut Index,
+    writer: &mut SegmentWriter,
+) -> Result<(), Error> {
     let storage = |e| Error::storage(&directory.display().to_string(), e);
     let mut segments = Vec::new();
     let mut last = None;
@@ -43,8 +49,11 @@ pub(crate) fn replay(directory: &Path, index: &mut Index, writer: &mut SegmentWr
         if before.is_some() && own.map(|(number, _)| number) != before.map(|(number, _)| number) {
             return Err(corrupt(&segment, 0, "the segment before it is missing"));
         }
-        // Each segment records where the previous one ends, so take this segment's end from the next one.
-        let end = follows.get(at + 1).map(|next| next.map(|(_, end)| end).unwrap_or_default());
+        // Each segment records where the previous one ends, so take this segment's end from the
+        // next one.
+        let end = follows
+            .get(at + 1)
+            .map(|next| next.map(|(_, end)| end).unwrap_or_default());
         let frames = read_frames(&segment, end)?;
         let number = segment.number;
         let Some(last) = frames.last() else {
@@ -64,7 +73,11 @@ pub(crate) fn replay(directory: &Path, index: &mut Index, writer: &mut SegmentWr
 /// Deletes a segment that has no complete frame.
 fn drop_empty(directory: &Path, segment: &Segment) -> Result<(), Error> {
     if let Some(later) = later_frame(segment, 0)? {
-        return Err(corrupt(segment, 0, &format!("a frame is damaged; frames go on at byte {later}")));
+        return Err(corrupt(
+            segment,
+            0,
+            &format!("a frame is damaged; frames go on at byte {later}"),
+        ));
     }
     let dropped = std::fs::remove_file(&segment.path).and_then(|()| sync_directory(directory));
     dropped.map_err(|e| storage(segment, e))
@@ -79,8 +92,8 @@ impl Frame {
     }
 }
 
-/// Reads a segment's frames up to `end`, which the next segment records. Without `end`, reads up to the last complete
-/// frame.
+/// Reads a segment's frames up to `end`, which the next segment records. Without `end`, reads up to
+/// the last complete frame.
 fn read_frames(segment: &Segment, end: Option<u64>) -> Result<Vec<Frame>, Error> {
     let mut frames = Vec::new();
     let mut offset = 0;
@@ -93,11 +106,19 @@ fn read_frames(segment: &Segment, end: Option<u64>) -> Result<Vec<Frame>, Error>
     if let Some(end) = end {
         return match offset == end {
             true => Ok(frames),
-            false => Err(corrupt(segment, offset, &format!("a frame is damaged; frames go on to byte {end}"))),
+            false => Err(corrupt(
+                segment,
+                offset,
+                &format!("a frame is damaged; frames go on to byte {end}"),
+            )),
         };
     }
     if let Some(later) = later_frame(segment, offset)? {
-        return Err(corrupt(segment, offset, &format!("a frame is damaged; frames go on at byte {later}")));
+        return Err(corrupt(
+            segment,
+            offset,
+            &format!("a frame is damaged; frames go on at byte {later}"),
+        ));
     }
     if let Some(last) = frames.last()
         && !is_whole(segment, last)?
@@ -110,12 +131,20 @@ fn read_frames(segment: &Segment, end: Option<u64>) -> Result<Vec<Frame>, Error>
 
 /// Reads the frame at an offset. Returns `None` if no complete frame table is there.
 fn read_frame(segment: &Segment, offset: u64) -> Result<Option<Frame>, Error> {
-    let Some(header) = read_header(segment, offset)? else { return Ok(None) };
-    let size = segment.file.metadata().map_err(|e| storage(segment, e))?.len();
+    let Some(header) = read_header(segment, offset)? else {
+        return Ok(None);
+    };
+    let size = segment
+        .file
+        .metadata()
+        .map_err(|e| storage(segment, e))?
+        .len();
     if offset + header.frame() > size {
         return Ok(None);
     }
-    let bytes = segment.read(offset, header.records_at() as usize).map_err(|e| storage(segment, e))?;
+    let bytes = segment
+        .read(offset, header.records_at() as usize)
+        .map_err(|e| storage(segment, e))?;
     let items = match read_table(&Bytes::from(bytes)) {
         Ok(items) => items,
         Err(e @ Malformed::Version(..)) => return Err(corrupt(segment, offset, &e.to_string())),
@@ -127,7 +156,11 @@ fn read_frame(segment: &Segment, offset: u64) -> Result<Option<Frame>, Error> {
         at += item.length();
         (item, own)
     };
-    Ok(Some(Frame { items: items.into_iter().map(place).collect(), offset, end: offset + header.frame() }))
+    Ok(Some(Frame {
+        items: items.into_iter().map(place).collect(),
+        offset,
+        end: offset + header.frame(),
+    }))
 }
 
 fn read_header(segment: &Segment, offset: u64) -> Result<Option<Header>, Error> {
@@ -139,11 +172,22 @@ fn read_header(segment: &Segment, offset: u64) -> Result<Option<Header>, Error> 
     }
 }
 
-/// Returns whether all entries of a frame were written completely, by decoding them and verifying their checksums.
+/// Returns whether all entries of a frame were written completely, by decoding them and verifying
+/// their checksums.
 fn is_whole(segment: &Segment, frame: &Frame) -> Result<bool, Error> {
     for (item, offset) in &frame.items {
-        let (Item::Entry { position, length, .. } | Item::Moved { position, length, .. }) = item else { continue };
-        let bytes = segment.read(*offset, *length as usize).map_err(|e| storage(segment, e))?;
+        let (Item::Entry {
+            position, length, ..
+        }
+        | Item::Moved {
+            position, length, ..
+        }) = item
+        else {
+            continue;
+        };
+        let bytes = segment
+            .read(*offset, *length as usize)
+            .map_err(|e| storage(segment, e))?;
         if record::decode(*position, bytes.into()).is_err() {
             return Ok(false);
         }
@@ -153,7 +197,11 @@ fn is_whole(segment: &Segment, frame: &Frame) -> Result<bool, Error> {
 
 /// Searches for a complete frame after an invalid one, and returns its offset.
 fn later_frame(segment: &Segment, offset: u64) -> Result<Option<u64>, Error> {
-    let size = segment.file.metadata().map_err(|e| storage(segment, e))?.len();
+    let size = segment
+        .file
+        .metadata()
+        .map_err(|e| storage(segment, e))?
+        .len();
     let mut offset = offset + ALIGNMENT as u64;
     while offset < size {
         if read_frame(segment, offset)?.is_some() {
@@ -169,5 +217,9 @@ fn storage(segment: &Segment, error: std::io::Error) -> Error {
 }
 
 fn corrupt(segment: &Segment, offset: u64, what: &str) -> Error {
-    Error::corrupt(&segment.path.display().to_string(), None, format!("byte {offset}: {what}"))
+    Error::corrupt(
+        &segment.path.display().to_string(),
+        None,
+        format!("byte {offset}: {what}"),
+    )
 }

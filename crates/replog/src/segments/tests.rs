@@ -1,5 +1,5 @@
-//! Model tests for segments. After any sequence of writes, closes, torn writes and reopens, reads must match a simple
-//! map.
+//! Model tests for segments. After any sequence of writes, closes, torn writes and reopens, reads
+//! must match a simple map.
 #![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
@@ -23,7 +23,11 @@ use crate::{Error, Payload, StoreOptions, record, states};
 
 /// Returns options that allow only a few segments, each with a few frames.
 fn options() -> StoreOptions {
-    StoreOptions { segment_bytes: 64 << 10, max_segments: 3, ..StoreOptions::default() }
+    StoreOptions {
+        segment_bytes: 64 << 10,
+        max_segments: 3,
+        ..StoreOptions::default()
+    }
 }
 
 struct Opened {
@@ -39,14 +43,26 @@ fn open(path: &Path) -> Result<Opened, Error> {
 }
 
 fn entry(position: u64, size: usize) -> Entry {
-    let log_id = LogId::new(LeaderId { term: 1, node_id: 1 }, position);
-    Entry { log_id, payload: Content::Normal(Payload::new(vec![position as u8; size])) }
+    let log_id = LogId::new(
+        LeaderId {
+            term: 1,
+            node_id: 1,
+        },
+        position,
+    );
+    Entry {
+        log_id,
+        payload: Content::Normal(Payload::new(vec![position as u8; size])),
+    }
 }
 
 fn held(disk: &SegmentDisk, family: &str) -> Vec<(u64, Bytes)> {
     let mut found = Vec::new();
     let mut visit = |key: &[u8], record: &[u8]| {
-        found.push((u64::from_be_bytes(key.try_into().unwrap()), Bytes::copy_from_slice(record)));
+        found.push((
+            u64::from_be_bytes(key.try_into().unwrap()),
+            Bytes::copy_from_slice(record),
+        ));
         true
     };
     disk.scan(family, 0, u64::MAX, &mut visit).unwrap();
@@ -83,7 +99,12 @@ impl Model {
     fn new(seed: u64) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let opened = Some(open(dir.path()).unwrap());
-        Model { dir, opened, families: BTreeMap::new(), state: seed | 1 }
+        Model {
+            dir,
+            opened,
+            families: BTreeMap::new(),
+            state: seed | 1,
+        }
     }
 
     fn random(&mut self, below: u64) -> u64 {
@@ -96,8 +117,19 @@ impl Model {
     fn family(&mut self) -> String {
         let name = format!("logs-{}", self.random(4));
         if !self.families.contains_key(&name) {
-            self.opened.as_ref().unwrap().disk.create_family(&name).unwrap();
-            self.families.insert(name.clone(), Family { next: 1, ..Default::default() });
+            self.opened
+                .as_ref()
+                .unwrap()
+                .disk
+                .create_family(&name)
+                .unwrap();
+            self.families.insert(
+                name.clone(),
+                Family {
+                    next: 1,
+                    ..Default::default()
+                },
+            );
         }
         name
     }
@@ -120,9 +152,15 @@ impl Model {
         let family = self.families.get_mut(name).unwrap();
         let entries: Vec<Entry> = (0..count).map(|n| entry(family.next + n, size)).collect();
         family.next += count;
-        family.entries.extend(entries.iter().map(|entry| (entry.log_id.index, encoded(entry))));
+        family.entries.extend(
+            entries
+                .iter()
+                .map(|entry| (entry.log_id.index, encoded(entry))),
+        );
         let writer = &mut self.opened.as_mut().unwrap().writer;
-        writer.apply(false, |batch| Ok(batch.put_entries(name, &entries))).unwrap();
+        writer
+            .apply(false, |batch| Ok(batch.put_entries(name, &entries)))
+            .unwrap();
     }
 
     fn truncate(&mut self, name: &str) {
@@ -197,9 +235,16 @@ impl Model {
 
     fn check(&self) {
         let disk = &self.opened.as_ref().unwrap().disk;
-        assert_eq!(disk.families().unwrap(), self.families.keys().cloned().collect::<Vec<_>>());
+        assert_eq!(
+            disk.families().unwrap(),
+            self.families.keys().cloned().collect::<Vec<_>>()
+        );
         for (name, family) in &self.families {
-            let entries: Vec<(u64, Bytes)> = family.entries.iter().map(|(at, record)| (*at, record.clone())).collect();
+            let entries: Vec<(u64, Bytes)> = family
+                .entries
+                .iter()
+                .map(|(at, record)| (*at, record.clone()))
+                .collect();
             assert_eq!(held(disk, name), entries, "{name}");
             let last = disk.last(name).unwrap().map(|(_, record)| record);
             assert_eq!(last, entries.last().map(|(_, record)| record.clone()));
@@ -209,8 +254,14 @@ impl Model {
 
 /// Simulates a torn write by putting a partial frame after the last frame of the newest segment.
 fn cut_short(path: &Path, how: u64) {
-    let Some((number, newest)) = list(&path.join("segments")).unwrap().pop() else { return };
-    let file = std::fs::OpenOptions::new().read(true).write(true).open(newest).unwrap();
+    let Some((number, newest)) = list(&path.join("segments")).unwrap().pop() else {
+        return;
+    };
+    let file = std::fs::OpenOptions::new()
+        .read(true)
+        .write(true)
+        .open(newest)
+        .unwrap();
     let mut end = 0;
     let mut header = [0; Header::LEN];
     while file.read_exact_at(&mut header, end).is_ok()
@@ -251,12 +302,21 @@ fn ten_entries(path: &Path) {
     let mut opened = open(path).unwrap();
     opened.disk.create_family("logs-0").unwrap();
     for position in 1..=10 {
-        opened.writer.apply(false, |batch| Ok(batch.put_entries("logs-0", &[entry(position, 100)]))).unwrap();
+        opened
+            .writer
+            .apply(false, |batch| {
+                Ok(batch.put_entries("logs-0", &[entry(position, 100)]))
+            })
+            .unwrap();
     }
 }
 
 fn flip(path: &Path, offset: u64) {
-    let file = std::fs::OpenOptions::new().read(true).write(true).open(path).unwrap();
+    let file = std::fs::OpenOptions::new()
+        .read(true)
+        .write(true)
+        .open(path)
+        .unwrap();
     let mut byte = [0];
     file.read_exact_at(&mut byte, offset).unwrap();
     file.write_all_at(&[byte[0] ^ 1], offset).unwrap();
@@ -270,21 +330,30 @@ fn a_damaged_table_is_no_end() {
         flip(&newest(dir.path()), frame * ALIGNMENT as u64 + 30);
         let error = open(dir.path()).err().unwrap();
         assert!(matches!(error, Error::Corrupt { .. }), "{error}");
-        assert!(error.to_string().contains("frames go on at byte"), "{error}");
+        assert!(
+            error.to_string().contains("frames go on at byte"),
+            "{error}"
+        );
     }
-    // Damage at the end of a segment is detected too, because the next segment records where that end should be.
+    // Damage at the end of a segment is detected too, because the next segment records where that
+    // end should be.
     let dir = tempfile::tempdir().unwrap();
     ten_entries(dir.path());
     let first = newest(dir.path());
     let mut opened = open(dir.path()).unwrap();
-    opened.writer.apply(false, |batch| Ok(batch.put_entries("logs-0", &[entry(11, 100)]))).unwrap();
+    opened
+        .writer
+        .apply(false, |batch| {
+            Ok(batch.put_entries("logs-0", &[entry(11, 100)]))
+        })
+        .unwrap();
     drop(opened);
     flip(&first, 9 * ALIGNMENT as u64 + 30);
     let error = open(dir.path()).err().unwrap();
     assert!(matches!(error, Error::Corrupt { .. }), "{error}");
     std::fs::remove_file(first).unwrap();
-    // Opening succeeds without the oldest segment, because its entries may all have been trimmed. If they were not,
-    // opening their group reports the loss.
+    // Opening succeeds without the oldest segment, because its entries may all have been trimmed.
+    // If they were not, opening their group reports the loss.
     let opened = open(dir.path()).unwrap();
     assert_eq!(held(&opened.disk, "logs-0").len(), 1);
 }
@@ -295,14 +364,18 @@ fn a_database_that_lost_its_groups_is_no_empty_one() {
     ten_entries(dir.path());
     for file in std::fs::read_dir(dir.path()).unwrap() {
         let path = file.unwrap().path();
-        // Simulate lost writes by deleting RocksDB's write-ahead log before it is flushed to a table.
+        // Simulate lost writes by deleting RocksDB's write-ahead log before it is flushed to a
+        // table.
         if path.extension().is_some_and(|extension| extension == "log") {
             std::fs::remove_file(path).unwrap();
         }
     }
     let error = open(dir.path()).err().unwrap();
     assert!(matches!(error, Error::Corrupt { .. }), "{error}");
-    assert!(error.to_string().contains("lost its last writes"), "{error}");
+    assert!(
+        error.to_string().contains("lost its last writes"),
+        "{error}"
+    );
 }
 
 #[test]
@@ -316,14 +389,25 @@ fn a_hole_among_synced_votes_is_refused() {
             db.put(batch, true).unwrap();
         }
         drop(db);
-        let files = std::fs::read_dir(dir.path()).unwrap().map(|file| file.unwrap().path());
-        let log = files.filter(|path| path.extension().is_some_and(|extension| extension == "log")).max().unwrap();
+        let files = std::fs::read_dir(dir.path())
+            .unwrap()
+            .map(|file| file.unwrap().path());
+        let log = files
+            .filter(|path| path.extension().is_some_and(|extension| extension == "log"))
+            .max()
+            .unwrap();
         let mut bytes = std::fs::read(&log).unwrap();
-        let at = bytes.windows(100).position(|value| value == [damaged; 100]).unwrap();
+        let at = bytes
+            .windows(100)
+            .position(|value| value == [damaged; 100])
+            .unwrap();
         bytes[at] ^= 1;
         std::fs::write(log, bytes).unwrap();
         for _ in ["a start", "the next start"] {
-            assert!(matches!(states::open(dir.path()), Err(Error::Corrupt { .. })), "{damaged}");
+            assert!(
+                matches!(states::open(dir.path()), Err(Error::Corrupt { .. })),
+                "{damaged}"
+            );
         }
     }
 }
@@ -336,7 +420,8 @@ fn a_directory_is_one_processs() {
     assert!(matches!(error, Error::InUse { .. }), "{error}");
 }
 
-/// The writer moves live entries out of old, mostly trimmed segments. A failed move stops the log like a failed write.
+/// The writer moves live entries out of old, mostly trimmed segments. A failed move stops the log
+/// like a failed write.
 #[test]
 fn an_entry_that_cannot_be_moved_is_a_failure_of_the_log() {
     let dir = tempfile::tempdir().unwrap();
@@ -344,7 +429,11 @@ fn an_entry_that_cannot_be_moved_is_a_failure_of_the_log() {
     for name in ["wanted", "trimmed"] {
         disk.create_family(name).unwrap();
     }
-    writer.apply(false, |batch| Ok(batch.put_entries("wanted", &[entry(1, 100)]))).unwrap();
+    writer
+        .apply(false, |batch| {
+            Ok(batch.put_entries("wanted", &[entry(1, 100)]))
+        })
+        .unwrap();
     let oldest = newest(dir.path());
     let mut write = |position| {
         writer.apply(false, |batch| {
@@ -357,7 +446,12 @@ fn an_entry_that_cannot_be_moved_is_a_failure_of_the_log() {
         write(*position).unwrap();
         newest(dir.path()) != oldest
     });
-    std::fs::OpenOptions::new().write(true).open(&oldest).unwrap().set_len(0).unwrap();
+    std::fs::OpenOptions::new()
+        .write(true)
+        .open(&oldest)
+        .unwrap()
+        .set_len(0)
+        .unwrap();
     let failure = (begun.unwrap() + 1..100).find_map(|position| write(position).err());
     assert!(failure.unwrap().ends_with("failed to fill whole buffer"));
 }
@@ -367,17 +461,32 @@ fn logs_of_earlier_releases_are_moved() {
     let dir = tempfile::tempdir().unwrap();
     {
         let db = states::open(dir.path()).unwrap();
-        db.create_cf("logs-0", &rocksdb::Options::default()).unwrap();
+        db.create_cf("logs-0", &rocksdb::Options::default())
+            .unwrap();
         let family = db.cf_handle("logs-0").unwrap();
         for position in 5u64..500 {
-            db.put_cf(&family, position.to_be_bytes(), encoded(&entry(position, 20_000))).unwrap();
+            db.put_cf(
+                &family,
+                position.to_be_bytes(),
+                encoded(&entry(position, 20_000)),
+            )
+            .unwrap();
         }
     }
     for _ in 0..2 {
         let opened = open(dir.path()).unwrap();
         let held = held(&opened.disk, "logs-0");
-        assert_eq!(held.iter().map(|(at, _)| *at).collect::<Vec<_>>(), (5..500).collect::<Vec<_>>());
-        assert!(held.iter().all(|(at, record)| *record == encoded(&entry(*at, 20_000))));
+        assert_eq!(
+            held.iter().map(|(at, _)| *at).collect::<Vec<_>>(),
+            (5..500).collect::<Vec<_>>()
+        );
+        assert!(
+            held.iter()
+                .all(|(at, record)| *record == encoded(&entry(*at, 20_000)))
+        );
     }
-    assert_eq!(states::Db::list_cf(&rocksdb::Options::default(), dir.path()).unwrap(), ["default"]);
+    assert_eq!(
+        states::Db::list_cf(&rocksdb::Options::default(), dir.path()).unwrap(),
+        ["default"]
+    );
 }

@@ -1,4 +1,5 @@
-//! The only thread that writes segments. It combines the waiting requests of all groups into one frame and one sync.
+//! The only thread that writes segments. It combines the waiting requests of all groups into one
+//! frame and one sync.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,7 +40,12 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    pub fn new(disk: &SegmentDisk, segments: SegmentWriter, progress: Arc<Progress>, options: &StoreOptions) -> Self {
+    pub fn new(
+        disk: &SegmentDisk,
+        segments: SegmentWriter,
+        progress: Arc<Progress>,
+        options: &StoreOptions,
+    ) -> Self {
         Self {
             db: disk.db.clone(),
             index: disk.index.clone(),
@@ -69,19 +75,24 @@ impl Writer {
                 Ok(first) => first,
                 Err(RecvTimeoutError::Disconnected) => return,
                 Err(RecvTimeoutError::Timeout) => {
-                    // No appends arrive while the disk is full, so commit an empty batch to release unused segments.
+                    // No appends arrive while the disk is full, so commit an empty batch to release
+                    // unused segments.
                     if self.db.space.is_full() {
                         self.commit(Vec::new());
                     }
                     continue;
                 }
             };
-            // Under load, the callers of the previous write will soon append again. To let them share one sync, wait up
-            // to `linger` for as many requests as that write had appends. If it had at most one, do not wait.
+            // Under load, the callers of the previous write will soon append again. To let them
+            // share one sync, wait up to `linger` for as many requests as that write had appends.
+            // If it had at most one, do not wait.
             let loaded = expected > 1 && last_end.elapsed() < self.linger;
             let deadline = loaded.then(|| TypeConfig::now() + self.linger);
             let (round, stop) = self.gather(requests, first, expected, deadline);
-            expected = round.iter().filter(|r| matches!(r, Request::Append { .. })).count();
+            expected = round
+                .iter()
+                .filter(|r| matches!(r, Request::Append { .. }))
+                .count();
             self.commit(round);
             last_end = TypeConfig::now();
             if stop {
@@ -118,11 +129,13 @@ impl Writer {
                 Err(TryRecvError::Empty) => {
                     let left = deadline.map(|at| at.saturating_duration_since(TypeConfig::now()));
                     match left {
-                        Some(left) if !left.is_zero() && round.len() < expected => match requests.recv_timeout(left) {
-                            Ok(request) => Some(request),
-                            Err(RecvTimeoutError::Timeout) => return (round, false),
-                            Err(RecvTimeoutError::Disconnected) => return (round, true),
-                        },
+                        Some(left) if !left.is_zero() && round.len() < expected => {
+                            match requests.recv_timeout(left) {
+                                Ok(request) => Some(request),
+                                Err(RecvTimeoutError::Timeout) => return (round, false),
+                                Err(RecvTimeoutError::Disconnected) => return (round, true),
+                            }
+                        }
                         _ => return (round, false),
                     }
                 }
@@ -137,7 +150,9 @@ impl Writer {
 
     fn write(&mut self, round: &[Request]) -> Result<(), String> {
         let progress = self.progress.clone();
-        let durable = round.iter().any(|request| matches!(request, Request::Put { .. }));
+        let durable = round
+            .iter()
+            .any(|request| matches!(request, Request::Put { .. }));
         let sync = self.apply(durable, |batch| progress.fill(round, batch))?;
         if sync {
             progress.syncs.fetch_add(1, Ordering::Relaxed);
@@ -145,30 +160,45 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes the batch that `fill` builds. Entries are always synced. State values, such as votes and trim points, are
-    /// synced only if `durable` is set or a trim makes a log skip positions.
+    /// Writes the batch that `fill` builds. Entries are always synced. State values, such as votes
+    /// and trim points, are synced only if `durable` is set or a trim makes a log skip positions.
     ///
-    /// State values are written first, because a gap in a log must be recorded before the entries that follow it. The
-    /// commit position is stored with the entries, so that a batch with only appends needs a single write.
+    /// State values are written first, because a gap in a log must be recorded before the entries
+    /// that follow it. The commit position is stored with the entries, so that a batch with only
+    /// appends needs a single write.
     pub(super) fn apply<T>(
         &mut self,
         durable: bool,
         fill: impl FnOnce(&mut Changes) -> Result<T, String>,
     ) -> Result<T, String> {
-        let mut changes = Changes { index: self.index.clone(), ..Default::default() };
+        let mut changes = Changes {
+            index: self.index.clone(),
+            ..Default::default()
+        };
         let filled = fill(&mut changes)?;
-        let Changes { draft, states, trims, gap, .. } = changes;
+        let Changes {
+            draft,
+            states,
+            trims,
+            gap,
+            ..
+        } = changes;
         if !states.is_empty() {
-            self.db.put(states, gap || durable).map_err(|e| e.to_string())?;
+            self.db
+                .put(states, gap || durable)
+                .map_err(|e| e.to_string())?;
         }
         if !draft.is_empty() {
             self.append(draft)?;
         }
         if !trims.is_empty() {
             let mut index = self.index.lock();
-            trims.iter().for_each(|(family, upto)| index.remove(*family, ..=*upto));
+            trims
+                .iter()
+                .for_each(|(family, upto)| index.remove(*family, ..=*upto));
         }
-        // A failure to reclaim space stops the log like any failed write, because the files' content is then unknown.
+        // A failure to reclaim space stops the log like any failed write, because the files'
+        // content is then unknown.
         self.reclaim()?;
         Ok(filled)
     }
@@ -176,7 +206,9 @@ impl Writer {
     fn append(&mut self, draft: Draft) -> Result<(), String> {
         let (written, begun) = self.segments.append(draft).map_err(|e| e.to_string())?;
         let mut index = self.index.lock();
-        begun.into_iter().for_each(|segment| index.add_segment(segment));
+        begun
+            .into_iter()
+            .for_each(|segment| index.add_segment(segment));
         index.apply(written.segment, written.items, written.end);
         Ok(())
     }
@@ -194,7 +226,9 @@ impl Writer {
         }
         if can {
             // The trim points must be durable before the entries are deleted.
-            self.db.put(WriteBatch::default(), true).map_err(|e| e.to_string())?;
+            self.db
+                .put(WriteBatch::default(), true)
+                .map_err(|e| e.to_string())?;
             let mut given_up = Vec::new();
             let mut index = self.index.lock();
             while let Some(segment) = index.give_up(current) {
@@ -208,11 +242,19 @@ impl Writer {
         Ok(())
     }
 
-    /// Copies the live entries of the oldest segment to the newest segment, up to the size limit of one write.
+    /// Copies the live entries of the oldest segment to the newest segment, up to the size limit of
+    /// one write.
     fn move_oldest(&mut self, current: u64) -> Result<(), String> {
-        let Some((segment, wanted)) = self.index.lock().oldest(current) else { return Ok(()) };
+        let Some((segment, wanted)) = self.index.lock().oldest(current) else {
+            return Ok(());
+        };
         let mut draft = Draft::default();
-        for Wanted { family, position, place } in wanted {
+        for Wanted {
+            family,
+            position,
+            place,
+        } in wanted
+        {
             if draft.len() >= self.max_bytes {
                 break;
             }
@@ -220,15 +262,25 @@ impl Writer {
             draft.moved(family, position, Bytes::from(record));
         }
         drop(segment);
-        if draft.is_empty() { Ok(()) } else { self.append(draft) }
+        if draft.is_empty() {
+            Ok(())
+        } else {
+            self.append(draft)
+        }
     }
 
     /// Durably writes encoded entries that come from another store.
     pub fn import(&mut self, family: &str, records: Vec<(u64, Bytes)>) -> Result<(), String> {
         let id = self.index.lock().id(family).ok_or("its family is gone")?;
         let mut draft = Draft::default();
-        records.into_iter().for_each(|(position, record)| draft.record(id, position, record));
-        if draft.is_empty() { Ok(()) } else { self.append(draft) }
+        records
+            .into_iter()
+            .for_each(|(position, record)| draft.record(id, position, record));
+        if draft.is_empty() {
+            Ok(())
+        } else {
+            self.append(draft)
+        }
     }
 
     /// Marks the log as cleanly closed.
@@ -267,25 +319,45 @@ impl Batch for Changes {
 
     fn put_entries(&mut self, family: &str, entries: &[Entry]) -> u64 {
         let Some(id) = self.id(family) else { return 0 };
-        entries.iter().map(|entry| self.draft.entry(id, entry)).sum()
+        entries
+            .iter()
+            .map(|entry| self.draft.entry(id, entry))
+            .sum()
     }
 
     fn delete_entries(&mut self, family: &str, start: u64, _end: u64) {
-        let Some(family) = self.id(family) else { return };
-        self.draft.push(Item::Truncate { family, from: start });
+        let Some(family) = self.id(family) else {
+            return;
+        };
+        self.draft.push(Item::Truncate {
+            family,
+            from: start,
+        });
     }
 
     fn trim(&mut self, family: &Arc<str>, _from: u64, upto: u64) {
         let Some(id) = self.id(family) else { return };
         let written = self.draft.last(id);
-        let last = written.or_else(|| self.index.lock().family(family)?.entries.last_key_value().map(|(at, _)| *at));
+        let last = written.or_else(|| {
+            self.index
+                .lock()
+                .family(family)?
+                .entries
+                .last_key_value()
+                .map(|(at, _)| *at)
+        });
         self.gap |= last.is_none_or(|last| last < upto);
         self.trims.insert(id, upto);
     }
 
     fn put_committed(&mut self, family: &str, committed: &LogId) {
-        let Some(family) = self.id(family) else { return };
-        self.draft.push(Item::Committed { family, id: *committed });
+        let Some(family) = self.id(family) else {
+            return;
+        };
+        self.draft.push(Item::Committed {
+            family,
+            id: *committed,
+        });
     }
 
     fn put_state(&mut self, key: Vec<u8>, value: Vec<u8>) {
@@ -302,7 +374,8 @@ mod tests {
 
     use super::*;
     use crate::{
-        BoxError, Error, GroupOptions, Host, HostOptions, LocalTransport, Payload, Snapshot, StateMachine, Store,
+        BoxError, Error, GroupOptions, Host, HostOptions, LocalTransport, Payload, Snapshot,
+        StateMachine, Store,
     };
 
     struct Forgetful;
@@ -325,7 +398,12 @@ mod tests {
     async fn a_broken_disk_is_permanent_and_acknowledges_nothing() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open(dir.path(), StoreOptions::default()).unwrap();
-        let host = Host::new(1, store.clone(), LocalTransport::alone(), HostOptions::default());
+        let host = Host::new(
+            1,
+            store.clone(),
+            LocalTransport::alone(),
+            HostOptions::default(),
+        );
         let mut groups = Vec::new();
         for name in ["logs-0", "logs-1"] {
             let options = GroupOptions {
@@ -339,13 +417,25 @@ mod tests {
             group.append(Payload::new("fine")).await.unwrap();
             groups.push(group);
         }
-        store.core().progress.break_disk.store(true, Ordering::Relaxed);
+        store
+            .core()
+            .progress
+            .break_disk
+            .store(true, Ordering::Relaxed);
         for group in &groups {
             let error = group.append(Payload::new("lost")).await.unwrap_err();
-            assert!(matches!(error, Error::Storage { .. }) && !error.is_retryable(), "{error}");
+            assert!(
+                matches!(error, Error::Storage { .. }) && !error.is_retryable(),
+                "{error}"
+            );
         }
-        // The log stays failed after the disk recovers, because it is unknown which writes were lost.
-        store.core().progress.break_disk.store(false, Ordering::Relaxed);
+        // The log stays failed after the disk recovers, because it is unknown which writes were
+        // lost.
+        store
+            .core()
+            .progress
+            .break_disk
+            .store(false, Ordering::Relaxed);
         for group in &groups {
             let error = group.append(Payload::new("lost")).await.unwrap_err();
             assert!(matches!(error, Error::Storage { .. }), "{error}");

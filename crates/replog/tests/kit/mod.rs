@@ -1,5 +1,11 @@
-//! Test helpers: state machines that record the applied entries, and clusters of hosts in one process.
-#![allow(dead_code, clippy::unwrap_used, clippy::expect_used, clippy::disallowed_methods)]
+//! Test helpers: state machines that record the applied entries, and clusters of hosts in one
+//! process.
+#![allow(
+    dead_code,
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::disallowed_methods
+)]
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -8,8 +14,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bonghwa_replog::{
-    BoxError, Group, GroupOptions, Host, HostOptions, LocalNetwork, LocalTransport, MemoryDisk, NodeId, Payload,
-    Snapshot, StateMachine, Store, StoreOptions,
+    BoxError, Group, GroupOptions, Host, HostOptions, LocalNetwork, LocalTransport, MemoryDisk,
+    NodeId, Payload, Snapshot, StateMachine, Store, StoreOptions,
 };
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -49,7 +55,10 @@ impl Recorder {
     pub async fn wait_text(&self, text: &str) {
         let mut watch = self.entries.subscribe();
         let arrived = watch.wait_for(|entries| entries.iter().any(|(_, bytes)| bytes == text));
-        tokio::time::timeout(PATIENCE, arrived).await.expect(text).unwrap();
+        tokio::time::timeout(PATIENCE, arrived)
+            .await
+            .expect(text)
+            .unwrap();
     }
 }
 
@@ -67,14 +76,18 @@ impl StateMachine for Recorder {
     }
 
     fn snapshot(&self) -> Result<Snapshot, BoxError> {
-        Ok(Snapshot { position: self.flushed.load(Ordering::Relaxed), data: Bytes::from_static(b"watermark") })
+        Ok(Snapshot {
+            position: self.flushed.load(Ordering::Relaxed),
+            data: Bytes::from_static(b"watermark"),
+        })
     }
 
     fn restore(&self, position: u64, data: Bytes) -> Result<(), BoxError> {
         assert_eq!(data, "watermark");
         self.restored.lock().push(position);
         self.flushed.store(position, Ordering::Relaxed);
-        self.entries.send_modify(|entries| entries.retain(|(at, _)| *at > position));
+        self.entries
+            .send_modify(|entries| entries.retain(|(at, _)| *at > position));
         Ok(())
     }
 }
@@ -87,13 +100,18 @@ impl StateMachine for Ledger {
     fn apply(&self, position: u64, payload: &Payload) -> Bytes {
         let mut ledger = self.0.lock();
         ledger.0 = position;
-        ledger.1.push(String::from_utf8(payload.bytes.to_vec()).unwrap());
+        ledger
+            .1
+            .push(String::from_utf8(payload.bytes.to_vec()).unwrap());
         Bytes::from(ledger.1.len().to_string())
     }
 
     fn snapshot(&self) -> Result<Snapshot, BoxError> {
         let ledger = self.0.lock();
-        Ok(Snapshot { position: ledger.0, data: ledger.1.join("\n").into() })
+        Ok(Snapshot {
+            position: ledger.0,
+            data: ledger.1.join("\n").into(),
+        })
     }
 
     fn restore(&self, position: u64, data: Bytes) -> Result<(), BoxError> {
@@ -181,7 +199,9 @@ pub async fn open(host: &Host, options: GroupOptions, state: Arc<dyn StateMachin
 }
 
 pub async fn patiently<T>(future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(PATIENCE, future).await.expect("it takes too long")
+    tokio::time::timeout(PATIENCE, future)
+        .await
+        .expect("it takes too long")
 }
 
 /// Polls until a condition holds.
@@ -210,7 +230,11 @@ pub struct Node {
 impl Cluster {
     pub async fn start(disk: fn() -> Disk) -> Self {
         let disks = (1..=3).map(|id| (id, disk())).collect();
-        let mut cluster = Self { network: LocalNetwork::new(), nodes: BTreeMap::new(), disks };
+        let mut cluster = Self {
+            network: LocalNetwork::new(),
+            nodes: BTreeMap::new(),
+            disks,
+        };
         for id in 1..=3 {
             cluster.start_node(id, Recorder::new()).await;
         }
@@ -219,11 +243,21 @@ impl Cluster {
     }
 
     pub async fn start_node(&mut self, id: NodeId, state: Arc<Recorder>) {
-        let host = Host::new(id, self.disks[&id].open(), self.network.transport(id), host_options());
+        let host = Host::new(
+            id,
+            self.disks[&id].open(),
+            self.network.transport(id),
+            host_options(),
+        );
         self.network.attach(&host);
         let members = (1..=3).map(|id| (id, format!("node-{id}"))).collect();
-        let options =
-            GroupOptions { name: "logs-0".to_owned(), members, bootstrap: true, prompt_commits: false, vital: false };
+        let options = GroupOptions {
+            name: "logs-0".to_owned(),
+            members,
+            bootstrap: true,
+            prompt_commits: false,
+            vital: false,
+        };
         let group = host.open_group(options, state.clone()).await.unwrap();
         self.nodes.insert(id, Node { host, group, state });
     }
@@ -246,7 +280,9 @@ impl Cluster {
     pub async fn leader(&self, among: &[NodeId]) -> NodeId {
         let agreed = || {
             let leader = self.group(among[0]).leader()?;
-            let all = among.iter().all(|id| self.group(*id).leader() == Some(leader));
+            let all = among
+                .iter()
+                .all(|id| self.group(*id).leader() == Some(leader));
             (all && among.contains(&leader)).then_some(leader)
         };
         eventually("an agreed leader", || agreed().is_some()).await;
@@ -261,7 +297,11 @@ impl Cluster {
         patiently(async {
             loop {
                 let leader = self.leader(among).await;
-                match self.group(leader).append(Payload::new(text.to_owned())).await {
+                match self
+                    .group(leader)
+                    .append(Payload::new(text.to_owned()))
+                    .await
+                {
                     Ok(appended) => return appended.position,
                     Err(error) => assert!(error.is_retryable(), "{error}"),
                 }
@@ -270,7 +310,8 @@ impl Cluster {
         .await
     }
 
-    /// Waits until all nodes have applied the entry `last`, and checks that they applied the same entries.
+    /// Waits until all nodes have applied the entry `last`, and checks that they applied the same
+    /// entries.
     pub async fn settle(&self, last: &str) -> Vec<(u64, Bytes)> {
         for node in self.nodes.values() {
             node.state.wait_text(last).await;

@@ -35,18 +35,33 @@ async fn status(call: Call, started: i64) -> Answer {
 }
 
 async fn receivers(call: Call) -> Answer {
-    let routings = call.tenants.iter().filter_map(|tenant| store::routing(&call.catalog, tenant));
-    json(routings.flat_map(|routing| routing.receivers).map(|name| json!({ "name": name })).collect())
+    let routings = call
+        .tenants
+        .iter()
+        .filter_map(|tenant| store::routing(&call.catalog, tenant));
+    json(
+        routings
+            .flat_map(|routing| routing.receivers)
+            .map(|name| json!({ "name": name }))
+            .collect(),
+    )
 }
 
 async fn list(call: Call) -> Answer {
-    json(selected(&call)?.into_iter().map(|(alert, _)| alert).collect())
+    json(
+        selected(&call)?
+            .into_iter()
+            .map(|(alert, _)| alert)
+            .collect(),
+    )
 }
 
 async fn groups(call: Call) -> Answer {
     let mut all: BTreeMap<Group, Vec<Value>> = BTreeMap::new();
     for (alert, groups) in selected(&call)? {
-        groups.into_iter().for_each(|group| all.entry(group).or_default().push(alert.clone()));
+        groups
+            .into_iter()
+            .for_each(|group| all.entry(group).or_default().push(alert.clone()));
     }
     let shown = |((labels, name), alerts)| json!({ "labels": labels, "receiver": { "name": name }, "alerts": alerts });
     json(all.into_iter().map(shown).collect())
@@ -58,26 +73,56 @@ type Group = (Labels, String);
 /// Returns the firing alerts that the parameters select, each with its groups.
 fn selected(call: &Call) -> Result<Vec<(Value, Vec<Group>)>, Refusal> {
     let filter = Matchers::parse(&call.all("filter"))?;
-    let receiver = call.all("receiver").first().map(|pattern| anchored_regex(pattern)).transpose()?;
+    let receiver = call
+        .all("receiver")
+        .first()
+        .map(|pattern| anchored_regex(pattern))
+        .transpose()?;
     let fingerprint = |alert: &Alert| format!("{:016x}", alert.fingerprint());
     let mut found = Vec::new();
     for tenant in call.tenants.iter() {
-        let (routing, silences) = (store::routing(&call.catalog, tenant), SILENCES.of(&call.catalog, tenant));
+        let (routing, silences) = (
+            store::routing(&call.catalog, tenant),
+            SILENCES.of(&call.catalog, tenant),
+        );
         let mut stored = store::alerts(&call.catalog, &format!("{tenant}/"));
-        stored.iter_mut().for_each(|(_, alert)| alert.labels = call.api.site.labels(alert));
-        let firing: Vec<&Alert> =
-            stored.iter().map(|(_, alert)| alert).filter(|alert| alert.is_firing(call.now)).collect();
+        stored
+            .iter_mut()
+            .for_each(|(_, alert)| alert.labels = call.api.site.labels(alert));
+        let firing: Vec<&Alert> = stored
+            .iter()
+            .map(|(_, alert)| alert)
+            .filter(|alert| alert.is_firing(call.now))
+            .collect();
         let muting = Muting::new(routing.as_ref(), &silences, &firing, call.now);
         for alert in firing.iter().filter(|alert| filter.matches(&alert.labels)) {
-            let silenced: Vec<&str> = muting.silences(alert).into_iter().map(|silence| &*silence.id).collect();
+            let silenced: Vec<&str> = muting
+                .silences(alert)
+                .into_iter()
+                .map(|silence| &*silence.id)
+                .collect();
             let inhibited = Vec::from_iter(muting.inhibitor(alert).map(fingerprint));
             let active = silenced.is_empty() && inhibited.is_empty();
-            let routes: Vec<_> = routing.iter().flat_map(|routing| routing.routes(&alert.labels)).collect();
-            let wanted = routes.iter().filter(|route| receiver.as_ref().is_none_or(|r| r.is_match(&route.receiver)));
-            let groups: Vec<Group> =
-                wanted.map(|route| (route.group_labels(&alert.labels), route.receiver.clone())).collect();
-            let states = [("active", active), ("silenced", !silenced.is_empty()), ("inhibited", !inhibited.is_empty())];
-            if states.iter().any(|(state, is)| *is && !call.allows(state, "true"))
+            let routes: Vec<_> = routing
+                .iter()
+                .flat_map(|routing| routing.routes(&alert.labels))
+                .collect();
+            let wanted = routes.iter().filter(|route| {
+                receiver
+                    .as_ref()
+                    .is_none_or(|r| r.is_match(&route.receiver))
+            });
+            let groups: Vec<Group> = wanted
+                .map(|route| (route.group_labels(&alert.labels), route.receiver.clone()))
+                .collect();
+            let states = [
+                ("active", active),
+                ("silenced", !silenced.is_empty()),
+                ("inhibited", !inhibited.is_empty()),
+            ];
+            if states
+                .iter()
+                .any(|(state, is)| *is && !call.allows(state, "true"))
                 || receiver.is_some() && groups.is_empty()
             {
                 continue;
@@ -114,19 +159,26 @@ struct Postable {
 /// Accepts alerts from another system. Stores the valid ones, and reports the first invalid one.
 async fn post(call: Call, body: Bytes) -> Answer {
     let tenant = call.tenant()?;
-    let posted: Vec<Value> =
-        serde_json::from_slice(&body).map_err(|error| format!("{error}: send a JSON list of alerts"))?;
-    let timeout = store::routing(&call.catalog, tenant).map_or(5 * MINUTE, |routing| routing.resolve_timeout);
+    let posted: Vec<Value> = serde_json::from_slice(&body)
+        .map_err(|error| format!("{error}: send a JSON list of alerts"))?;
+    let timeout =
+        store::routing(&call.catalog, tenant).map_or(5 * MINUTE, |routing| routing.resolve_timeout);
     let (mut alerts, mut mistake) = (BTreeMap::new(), None);
     for (at, value) in posted.into_iter().enumerate() {
         match read(value, call.now, timeout) {
-            Ok(alert) => drop(alerts.insert(format!("{tenant}/{POSTED}/{:016x}/", alert.fingerprint()), alert)),
+            Ok(alert) => drop(alerts.insert(
+                format!("{tenant}/{POSTED}/{:016x}/", alert.fingerprint()),
+                alert,
+            )),
             Err(error) => mistake = mistake.or(Some(format!("alert {at}: {error}"))),
         }
     }
     let (mut records, mut room) = (Vec::new(), store::room_for_alerts(&call.catalog, tenant));
     for (prefix, alert) in alerts {
-        let open: Vec<_> = ALERTS.under(&call.catalog, &prefix).filter(|(_, open)| open.is_firing(call.now)).collect();
+        let open: Vec<_> = ALERTS
+            .under(&call.catalog, &prefix)
+            .filter(|(_, open)| open.is_firing(call.now))
+            .collect();
         if open.is_empty() && alert.is_firing(call.now) {
             let record = ALERTS.put(&format!("{prefix}{}", alert.id), &alert);
             room = room.saturating_sub(record.key.len() + record.value.len());
@@ -135,8 +187,25 @@ async fn post(call: Call, body: Bytes) -> Answer {
                 _ => records.push(record),
             }
         }
-        for (key, Alert { id, active_at, fired_at, .. }) in open {
-            records.push(ALERTS.put(key, &Alert { id, active_at, fired_at, ..alert.clone() }));
+        for (
+            key,
+            Alert {
+                id,
+                active_at,
+                fired_at,
+                ..
+            },
+        ) in open
+        {
+            records.push(ALERTS.put(
+                key,
+                &Alert {
+                    id,
+                    active_at,
+                    fired_at,
+                    ..alert.clone()
+                },
+            ));
         }
     }
     call.write(records).await?;
@@ -154,7 +223,8 @@ fn read(value: Value, now: i64, timeout: i64) -> Result<Alert, String> {
     if end < start {
         return Err("endsAt is before startsAt: correct one of them".into());
     }
-    let (annotations, generator_url) = (posted.annotations.unwrap_or_default(), posted.generator_url);
+    let (annotations, generator_url) =
+        (posted.annotations.unwrap_or_default(), posted.generator_url);
     Ok(Alert {
         annotations,
         generator_url,

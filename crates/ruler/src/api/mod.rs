@@ -25,7 +25,8 @@ use crate::{Data, Store, pages};
 pub struct Api {
     /// The state of rules and alerts.
     pub store: Store,
-    /// The telemetry, if this node can query it. Without it, pages have no graphs, log lines and traces.
+    /// The telemetry, if this node can query it. Without it, pages have no graphs, log lines and
+    /// traces.
     pub data: Option<Data>,
     /// The language and the link URLs for messages and pages.
     pub site: Arc<Site>,
@@ -35,23 +36,30 @@ pub struct Api {
     pub tenant_receivers: bool,
 }
 
-/// Returns all routes. They trust `X-Scope-OrgID`, so requests must be authenticated before they get here.
+/// Returns all routes. They trust `X-Scope-OrgID`, so requests must be authenticated before they
+/// get here.
 pub fn router(api: Arc<Api>) -> Router {
     let mut router = mimir::routes().merge(pages::routes());
     for prefix in ["/api/v1", "/prometheus/api/v1", "/mimir/prometheus/api/v1"] {
         router = router.nest(prefix, prometheus::routes());
     }
-    router = router.nest("/loki/prometheus/api/v1", prometheus::routes().layer(axum::Extension(Provenance::LokiApi)));
+    router = router.nest(
+        "/loki/prometheus/api/v1",
+        prometheus::routes().layer(axum::Extension(Provenance::LokiApi)),
+    );
     for prefix in ["/api/v2", "/alertmanager/api/v2"] {
         router = router.nest(prefix, alertmanager::routes());
     }
-    router.with_state(api.clone()).merge(pages::linked_pages(api))
+    router
+        .with_state(api.clone())
+        .merge(pages::linked_pages(api))
 }
 
 pub(crate) type Routes = Router<Arc<Api>>;
 pub(crate) type Answer = Result<Response, Refusal>;
 
-/// An HTTP error response with a status and a message. The body is a JSON string, as in Alertmanager's API.
+/// An HTTP error response with a status and a message. The body is a JSON string, as in
+/// Alertmanager's API.
 pub(crate) struct Refusal(pub StatusCode, pub String);
 
 impl From<String> for Refusal {
@@ -67,7 +75,10 @@ impl IntoResponse for Refusal {
 }
 
 fn not_found(what: &str) -> Refusal {
-    Refusal(StatusCode::NOT_FOUND, format!("this tenant has no such {what}"))
+    Refusal(
+        StatusCode::NOT_FOUND,
+        format!("this tenant has no such {what}"),
+    )
 }
 
 fn json(body: serde_json::Value) -> Answer {
@@ -89,8 +100,14 @@ impl FromRequestParts<Arc<Api>> for Call {
     type Rejection = Refusal;
 
     async fn from_request_parts(parts: &mut Parts, api: &Arc<Api>) -> Result<Self, Refusal> {
-        // Reject cross-site writes (CSRF). A browser sends its user's credentials even with a form from another site.
-        if !parts.method.is_safe() && parts.headers.get("sec-fetch-site").is_some_and(|site| site == "cross-site") {
+        // Reject cross-site writes (CSRF). A browser sends its user's credentials even with a form
+        // from another site.
+        if !parts.method.is_safe()
+            && parts
+                .headers
+                .get("sec-fetch-site")
+                .is_some_and(|site| site == "cross-site")
+        {
             return Err(Refusal(
                 StatusCode::FORBIDDEN,
                 "another site sent this request: use Bonghwa's own page".into(),
@@ -100,9 +117,14 @@ impl FromRequestParts<Arc<Api>> for Call {
             .headers
             .get("x-scope-orgid")
             .map(|names| TenantSet::parse(&String::from_utf8_lossy(names.as_bytes())));
-        let tenants = named.transpose().map_err(|error| error.to_string())?.unwrap_or_default();
+        let tenants = named
+            .transpose()
+            .map_err(|error| error.to_string())?
+            .unwrap_or_default();
         let parameters =
-            url::form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes()).into_owned().collect();
+            url::form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes())
+                .into_owned()
+                .collect();
         Ok(Call {
             provenance: parts.extensions.get().copied().unwrap_or(Provenance::Api),
             api: api.clone(),

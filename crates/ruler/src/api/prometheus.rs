@@ -10,7 +10,10 @@ use crate::rules::{Provenance, PublishedGroup, RuleSpec};
 use crate::store::{self, GROUPS, POSTED, STATUS, group_of};
 
 pub(super) fn routes() -> Routes {
-    Routes::new().route("/rules", get(rules)).route("/alerts", get(alerts)).route("/alertmanagers", get(alertmanagers))
+    Routes::new()
+        .route("/rules", get(rules))
+        .route("/alerts", get(alerts))
+        .route("/alertmanagers", get(alertmanagers))
 }
 
 fn success(data: Value) -> Answer {
@@ -18,10 +21,18 @@ fn success(data: Value) -> Answer {
 }
 
 async fn alertmanagers(call: Call) -> Answer {
-    let urls = call.api.alertmanager_urls.iter().filter_map(|url| url::Url::parse(url).ok());
+    let urls = call
+        .api
+        .alertmanager_urls
+        .iter()
+        .filter_map(|url| url::Url::parse(url).ok());
     // Show only the origin and path, so that a user name and password in the URL stay hidden.
     let shown = |url: url::Url| {
-        format!("{}{}/api/v2/alerts", url.origin().ascii_serialization(), url.path().trim_end_matches('/'))
+        format!(
+            "{}{}/api/v2/alerts",
+            url.origin().ascii_serialization(),
+            url.path().trim_end_matches('/')
+        )
     };
     success(
         json!({ "activeAlertmanagers": Vec::from_iter(urls.map(|url| json!({ "url": shown(url) }))), "droppedAlertmanagers": [] }),
@@ -30,16 +41,29 @@ async fn alertmanagers(call: Call) -> Answer {
 
 async fn alerts(call: Call) -> Answer {
     let prefixes: Vec<String> = match call.provenance {
-        Provenance::LokiApi => groups(&call).iter().map(|(key, _)| format!("{key}/")).collect(),
-        _ => call.tenants.iter().map(|tenant| format!("{tenant}/")).collect(),
+        Provenance::LokiApi => groups(&call)
+            .iter()
+            .map(|(key, _)| format!("{key}/"))
+            .collect(),
+        _ => call
+            .tenants
+            .iter()
+            .map(|tenant| format!("{tenant}/"))
+            .collect(),
     };
-    success(json!({ "alerts": Vec::from_iter(prefixes.iter().flat_map(|prefix| active(&call, prefix))) }))
+    success(
+        json!({ "alerts": Vec::from_iter(prefixes.iter().flat_map(|prefix| active(&call, prefix))) }),
+    )
 }
 
 /// Returns the caller's groups with their keys. Loki's API shows only those in LogQL.
 fn groups(call: &Call) -> Vec<(&str, PublishedGroup)> {
-    let all = call.tenants.iter().flat_map(|tenant| GROUPS.under(&call.catalog, &format!("{tenant}/")));
-    all.filter(|(_, group)| call.provenance != Provenance::LokiApi || group.spec.is_logql()).collect()
+    let all = call
+        .tenants
+        .iter()
+        .flat_map(|tenant| GROUPS.under(&call.catalog, &format!("{tenant}/")));
+    all.filter(|(_, group)| call.provenance != Provenance::LokiApi || group.spec.is_logql())
+        .collect()
 }
 
 fn active(call: &Call, prefix: &str) -> Vec<Value> {
@@ -53,20 +77,29 @@ fn active(call: &Call, prefix: &str) -> Vec<Value> {
         })
     };
     let all = store::alerts(&call.catalog, prefix).into_iter();
-    all.filter(|(key, alert)| alert.ends_at.is_none() && !group_of(key).ends_with(POSTED)).map(shown).collect()
+    all.filter(|(key, alert)| alert.ends_at.is_none() && !group_of(key).ends_with(POSTED))
+        .map(shown)
+        .collect()
 }
 
 async fn rules(call: Call) -> Answer {
     let mut groups = groups(&call);
-    groups
-        .retain(|(_, group)| call.allows("file[]", &group.namespace) && call.allows("rule_group[]", &group.spec.name));
+    groups.retain(|(_, group)| {
+        call.allows("file[]", &group.namespace) && call.allows("rule_group[]", &group.spec.name)
+    });
     groups.sort_by_cached_key(|(_, group)| (group.namespace.clone(), group.spec.name.clone()));
     success(
         json!({ "groups": Vec::from_iter(groups.iter().filter_map(|(key, published)| group(&call, key, published))) }),
     )
 }
 
-fn group(call: &Call, key: &str, PublishedGroup { namespace, spec, .. }: &PublishedGroup) -> Option<Value> {
+fn group(
+    call: &Call,
+    key: &str,
+    PublishedGroup {
+        namespace, spec, ..
+    }: &PublishedGroup,
+) -> Option<Value> {
     let status = STATUS.get(&call.catalog, key).unwrap_or_default();
     let mut rules = Vec::new();
     for (at, (id, rule)) in spec.rule_ids().into_iter().zip(&spec.rules).enumerate() {
@@ -75,7 +108,11 @@ fn group(call: &Call, key: &str, PublishedGroup { namespace, spec, .. }: &Publis
             false => ("record", json!({ "type": "recording" })),
         };
         let (health, seconds, error) = match status.rules.get(at) {
-            Some((seconds, error)) => (if error.is_some() { "err" } else { "ok" }, *seconds, error.as_deref()),
+            Some((seconds, error)) => (
+                if error.is_some() { "err" } else { "ok" },
+                *seconds,
+                error.as_deref(),
+            ),
             None => ("unknown", 0.0, None),
         };
         let common = json!({
@@ -88,7 +125,9 @@ fn group(call: &Call, key: &str, PublishedGroup { namespace, spec, .. }: &Publis
             "lastEvaluation": rfc3339(status.evaluated_at),
         });
         shown.as_object_mut()?.extend(common.as_object()?.clone());
-        rules.extend((call.allows("type", kind) && call.allows("rule_name[]", rule.name())).then_some(shown));
+        rules.extend(
+            (call.allows("type", kind) && call.allows("rule_name[]", rule.name())).then_some(shown),
+        );
     }
     (!rules.is_empty()).then(|| {
         json!({
@@ -104,8 +143,12 @@ fn group(call: &Call, key: &str, PublishedGroup { namespace, spec, .. }: &Publis
 }
 
 fn alerting(call: &Call, rule: &RuleSpec, prefix: &str) -> Value {
-    let (alerts, seconds) = (active(call, prefix), |span: Option<Span>| span.map_or(0.0, |span| span.0.as_secs_f64()));
-    let state = ["firing", "pending"].into_iter().find(|state| alerts.iter().any(|alert| alert["state"] == *state));
+    let (alerts, seconds) = (active(call, prefix), |span: Option<Span>| {
+        span.map_or(0.0, |span| span.0.as_secs_f64())
+    });
+    let state = ["firing", "pending"]
+        .into_iter()
+        .find(|state| alerts.iter().any(|alert| alert["state"] == *state));
     json!({
         "type": "alerting",
         "state": state.unwrap_or("inactive"),

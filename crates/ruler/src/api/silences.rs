@@ -23,9 +23,22 @@ struct Postable {
 
 pub(super) async fn list(call: Call) -> Answer {
     let filter: Vec<SilenceMatcher> = Matchers::parse(&call.all("filter"))?.into();
-    let mut all: Vec<Silence> = call.tenants.iter().flat_map(|tenant| SILENCES.of(&call.catalog, tenant)).collect();
-    all.retain(|silence| filter.iter().all(|matcher| silence.matchers.contains(matcher)));
-    all.sort_by_key(|silence| (silence.ends_at <= call.now, silence.ends_at.abs_diff(call.now)));
+    let mut all: Vec<Silence> = call
+        .tenants
+        .iter()
+        .flat_map(|tenant| SILENCES.of(&call.catalog, tenant))
+        .collect();
+    all.retain(|silence| {
+        filter
+            .iter()
+            .all(|matcher| silence.matchers.contains(matcher))
+    });
+    all.sort_by_key(|silence| {
+        (
+            silence.ends_at <= call.now,
+            silence.ends_at.abs_diff(call.now),
+        )
+    });
     json(all.iter().map(|silence| shown(silence, call.now)).collect())
 }
 
@@ -34,11 +47,24 @@ pub(super) async fn get(call: Call, Path(id): Path<String>) -> Answer {
 }
 
 pub(super) async fn post(call: Call, body: Bytes) -> Answer {
-    let Postable { id, matchers, starts_at, ends_at, created_by, comment } =
-        serde_json::from_slice(&body).map_err(|error| format!("{error}: send a silence as JSON"))?;
-    let earlier = id.filter(|id| !id.is_empty()).map(|id| find(&call, &id)).transpose()?;
+    let Postable {
+        id,
+        matchers,
+        starts_at,
+        ends_at,
+        created_by,
+        comment,
+    } = serde_json::from_slice(&body)
+        .map_err(|error| format!("{error}: send a silence as JSON"))?;
+    let earlier = id
+        .filter(|id| !id.is_empty())
+        .map(|id| find(&call, &id))
+        .transpose()?;
     let silence = Silence {
-        id: earlier.filter(|earlier| earlier.ends_at > call.now).map(|earlier| earlier.id).unwrap_or_default(),
+        id: earlier
+            .filter(|earlier| earlier.ends_at > call.now)
+            .map(|earlier| earlier.id)
+            .unwrap_or_default(),
         starts_at: parse_time("startsAt", &starts_at)?.unwrap_or(call.now),
         ends_at: parse_time("endsAt", &ends_at)?.unwrap_or(0),
         updated_at: call.now,
@@ -57,26 +83,40 @@ pub(crate) async fn delete(call: Call, Path(id): Path<String>) -> Answer {
         updated_at: now,
         ..silence
     };
-    call.write(vec![SILENCES.put(&format!("{tenant}/{id}"), &ended)]).await?;
+    call.write(vec![SILENCES.put(&format!("{tenant}/{id}"), &ended)])
+        .await?;
     Ok(Default::default())
 }
 
 /// Checks and stores a silence, and returns its id. A silence without an id gets a new one.
-pub(crate) async fn save(call: &Call, tenant: &TenantId, mut silence: Silence) -> Result<String, Refusal> {
+pub(crate) async fn save(
+    call: &Call,
+    tenant: &TenantId,
+    mut silence: Silence,
+) -> Result<String, Refusal> {
     silence.compiled()?;
     if silence.ends_at <= silence.starts_at.max(call.now) {
-        return Err("endsAt is missing, past, or before startsAt: give a later time".to_owned().into());
+        return Err(
+            "endsAt is missing, past, or before startsAt: give a later time"
+                .to_owned()
+                .into(),
+        );
     }
     if silence.id.is_empty() {
         silence.id = uuid(&random_id());
     }
-    call.write(vec![SILENCES.put(&format!("{tenant}/{}", silence.id), &silence)]).await?;
+    call.write(vec![
+        SILENCES.put(&format!("{tenant}/{}", silence.id), &silence),
+    ])
+    .await?;
     Ok(silence.id)
 }
 
 /// Formats 32 hex digits as the UUID that Alertmanager's clients expect.
 pub(crate) fn uuid(digits: &str) -> String {
-    [0..8, 8..12, 12..16, 16..20, 20..32].map(|part| digits.get(part).unwrap_or_default()).join("-")
+    [0..8, 8..12, 12..16, 16..20, 20..32]
+        .map(|part| digits.get(part).unwrap_or_default())
+        .join("-")
 }
 
 fn find(call: &Call, id: &str) -> Result<Silence, Refusal> {

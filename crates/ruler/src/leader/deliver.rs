@@ -1,5 +1,5 @@
-//! Sends the planned notifications. Each destination has at most one task, so a slow destination does not delay the
-//! others.
+//! Sends the planned notifications. Each destination has at most one task, so a slow destination
+//! does not delay the others.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,10 +12,11 @@ use super::{Complaints, LEASE, Leader, SECOND};
 use crate::store::{LOGS, PACES, tenant_of};
 use crate::{metrics, now};
 
-/// If more alert groups than this are waiting for one chat, groups with the same severity are combined into one
-/// message.
+/// If more alert groups than this are waiting for one chat, groups with the same severity are
+/// combined into one message.
 const MAX_WAITING: usize = 5;
-/// The maximum number of notifications that one task sends. After that, more urgent ones can go first.
+/// The maximum number of notifications that one task sends. After that, more urgent ones can go
+/// first.
 const BATCH: usize = 100;
 
 /// For each destination, the sending task and the keys of the notification logs that it will write.
@@ -23,12 +24,17 @@ type Sending = HashMap<String, (seam::Task, Vec<String>)>;
 
 /// Sends notifications while this ruler is the leader.
 pub(super) async fn run(leader: &Arc<Leader>) {
-    let (mut planner, mut sending, mut complaints) = (Planner::default(), Sending::new(), Complaints::default());
+    let (mut planner, mut sending, mut complaints) =
+        (Planner::default(), Sending::new(), Complaints::default());
     let mut versions = leader.shared.store.view.versions();
     while leader.goes_on() {
         let started = seam::now();
-        if !complaints.note("notifications wait", pass(leader, &mut planner, &mut sending).await) {
-            // Try to get the lease back. Another ruler may have taken it, and died before it recorded itself as leader.
+        if !complaints.note(
+            "notifications wait",
+            pass(leader, &mut planner, &mut sending).await,
+        ) {
+            // Try to get the lease back. Another ruler may have taken it, and died before it
+            // recorded itself as leader.
             let _ = leader.acquire().await;
             planner = Planner::default();
         }
@@ -41,11 +47,19 @@ pub(super) async fn run(leader: &Arc<Leader>) {
     }
 }
 
-async fn pass(leader: &Arc<Leader>, planner: &mut Planner, sending: &mut Sending) -> Result<(), String> {
+async fn pass(
+    leader: &Arc<Leader>,
+    planner: &mut Planner,
+    sending: &mut Sending,
+) -> Result<(), String> {
     // Read the catalog after this step, so that it includes the writes of the finished tasks.
     sending.retain(|_, (task, _)| !task.is_finished());
     let (catalog, now) = (leader.shared.store.view.current(), now());
-    let busy = sending.values().flat_map(|(_, keys)| keys).cloned().collect();
+    let busy = sending
+        .values()
+        .flat_map(|(_, keys)| keys)
+        .cloned()
+        .collect();
     let (plan, next) = seam::in_place(|| planner.pass(leader, &catalog, busy, now));
     leader.write(plan.records).await?;
     *planner = next;
@@ -58,8 +72,18 @@ async fn pass(leader: &Arc<Leader>, planner: &mut Planner, sending: &mut Sending
         // Confirm the lease before sending, because another ruler may have become the leader.
         leader.shared.store.confirm(LEASE).await?;
         let messages = choose(waiting, &pace);
-        let keys = messages.iter().flatten().map(|delivery| delivery.key.clone()).collect();
-        sending.insert(destination.clone(), (seam::spawn(send_all(leader.clone(), destination, pace, messages)), keys));
+        let keys = messages
+            .iter()
+            .flatten()
+            .map(|delivery| delivery.key.clone())
+            .collect();
+        sending.insert(
+            destination.clone(),
+            (
+                seam::spawn(send_all(leader.clone(), destination, pace, messages)),
+                keys,
+            ),
+        );
     }
     Ok(())
 }
@@ -67,27 +91,56 @@ async fn pass(leader: &Arc<Leader>, planner: &mut Planner, sending: &mut Sending
 /// Returns the next messages for one destination, each with the groups that it covers.
 fn choose(mut waiting: Vec<Delivery>, pace: &Pace) -> Vec<Vec<Delivery>> {
     // Send firing alerts first, then resolved ones, then edits. Critical alerts go before warnings.
-    let urgency = |Delivery { log, notification, .. }: &Delivery| {
-        let firing = notification.alerts.iter().filter(|alert| alert.ends_at.is_none());
-        (log.due.is_none(), firing.map(Alert::rank).min().unwrap_or(u8::MAX))
+    let urgency = |Delivery {
+                       log, notification, ..
+                   }: &Delivery| {
+        let firing = notification
+            .alerts
+            .iter()
+            .filter(|alert| alert.ends_at.is_none());
+        (
+            log.due.is_none(),
+            firing.map(Alert::rank).min().unwrap_or(u8::MAX),
+        )
     };
     waiting.sort_by_cached_key(|delivery| (urgency(delivery), delivery.log.due));
     if waiting[0].integration.chat().is_none() {
-        // Rotate the queue after a failure, so that a notification that always fails does not block the others.
+        // Rotate the queue after a failure, so that a notification that always fails does not block
+        // the others.
         let failed = pace.failures() as usize % waiting.len();
         waiting.rotate_left(failed);
-        return waiting.into_iter().take(BATCH).map(|delivery| vec![delivery]).collect();
+        return waiting
+            .into_iter()
+            .take(BATCH)
+            .map(|delivery| vec![delivery])
+            .collect();
     }
-    if waiting.iter().filter(|delivery| delivery.log.due.is_some()).count() <= MAX_WAITING {
+    if waiting
+        .iter()
+        .filter(|delivery| delivery.log.due.is_some())
+        .count()
+        <= MAX_WAITING
+    {
         waiting.truncate(1);
     }
-    let kind = |d: &Delivery| (urgency(d), d.integration.name.clone(), d.notification.tenant.clone());
+    let kind = |d: &Delivery| {
+        (
+            urgency(d),
+            d.integration.name.clone(),
+            d.notification.tenant.clone(),
+        )
+    };
     let first = kind(&waiting[0]);
     waiting.retain(|delivery| kind(delivery) == first);
     vec![waiting]
 }
 
-async fn send_all(leader: Arc<Leader>, destination: String, mut pace: Pace, messages: Vec<Vec<Delivery>>) {
+async fn send_all(
+    leader: Arc<Leader>,
+    destination: String,
+    mut pace: Pace,
+    messages: Vec<Vec<Delivery>>,
+) {
     for mut groups in messages {
         let is_edit = groups[0].log.due.is_none();
         if is_edit {
@@ -101,7 +154,11 @@ async fn send_all(leader: Arc<Leader>, destination: String, mut pace: Pace, mess
             seam::sleep(SECOND).await;
         }
         if is_sent {
-            tracing::info!(integration = groups[0].integration.name, groups = groups.len(), "notified");
+            tracing::info!(
+                integration = groups[0].integration.name,
+                groups = groups.len(),
+                "notified"
+            );
         }
         if pace.ready_at() > now() || !leader.goes_on() {
             return;
@@ -109,7 +166,15 @@ async fn send_all(leader: Arc<Leader>, destination: String, mut pace: Pace, mess
     }
 }
 
-async fn edit(Delivery { log, integration, notification, .. }: &mut Delivery, pace: &mut Pace) {
+async fn edit(
+    Delivery {
+        log,
+        integration,
+        notification,
+        ..
+    }: &mut Delivery,
+    pace: &mut Pace,
+) {
     if let Some(posted) = &mut log.posted
         && integration.edit(notification, *posted, pace).await.is_ok()
     {
@@ -117,35 +182,66 @@ async fn edit(Delivery { log, integration, notification, .. }: &mut Delivery, pa
     }
 }
 
-/// Sends one message for these alert groups, and records the outcome in their notification logs. Returns whether it was
-/// sent.
+/// Sends one message for these alert groups, and records the outcome in their notification logs.
+/// Returns whether it was sent.
 async fn send(leader: &Leader, groups: &mut [Delivery], pace: &mut Pace) -> bool {
-    let (integration, mut notification) = (groups[0].integration.clone(), groups[0].notification.clone());
-    for Delivery { notification: other, .. } in &groups[1..] {
+    let (integration, mut notification) = (
+        groups[0].integration.clone(),
+        groups[0].notification.clone(),
+    );
+    for Delivery {
+        notification: other,
+        ..
+    } in &groups[1..]
+    {
         notification.alerts.extend(other.alerts.iter().cloned());
-        notification.group_labels.retain(|name, value| other.group_labels.get(name) == Some(value));
+        notification
+            .group_labels
+            .retain(|name, value| other.group_labels.get(name) == Some(value));
     }
-    // A message that combines several alert groups is never edited, because no single group owns it.
+    // A message that combines several alert groups is never edited, because no single group owns
+    // it.
     let is_shared = groups.len() > 1;
     let own = |posted: Option<Posted>| posted.filter(|_| !is_shared);
-    let result = integration.send(&notification, own(groups[0].log.posted), pace).await;
-    for Delivery { log, notification, .. } in groups.iter_mut() {
+    let result = integration
+        .send(&notification, own(groups[0].log.posted), pace)
+        .await;
+    for Delivery {
+        log, notification, ..
+    } in groups.iter_mut()
+    {
         match &result {
-            Ok(receipt) => log.sent(&notification.alerts, own(receipt.posted).or(log.posted), notification.now),
+            Ok(receipt) => log.sent(
+                &notification.alerts,
+                own(receipt.posted).or(log.posted),
+                notification.now,
+            ),
             Err(Failure { retry: false, .. }) => log.refused(&notification.alerts, now()),
             Err(_) => {}
         }
     }
     let (outcome, trouble) = match result {
         Ok(Receipt { mut problems, .. }) => ("sent", problems.pop()),
-        Err(Failure { message, retry }) => (if retry { "failed" } else { "refused" }, Some(message)),
+        Err(Failure { message, retry }) => {
+            (if retry { "failed" } else { "refused" }, Some(message))
+        }
     };
-    metrics::NOTIFICATIONS.with_label_values(&[integration.kind(), outcome]).inc();
+    metrics::NOTIFICATIONS
+        .with_label_values(&[integration.kind(), outcome])
+        .inc();
     if let Some(trouble) = &trouble {
-        tracing::warn!(integration = integration.name, outcome, "notification: {trouble}");
+        tracing::warn!(
+            integration = integration.name,
+            outcome,
+            "notification: {trouble}"
+        );
     }
-    // Avoid a loop: if this notification reports a delivery problem and was sent, it must not raise that alert again.
-    let is_echo = notification.alerts.iter().all(|alert| alert.label("alertname") == super::health::ALERT);
+    // Avoid a loop: if this notification reports a delivery problem and was sent, it must not raise
+    // that alert again.
+    let is_echo = notification
+        .alerts
+        .iter()
+        .all(|alert| alert.label("alertname") == super::health::ALERT);
     if !(is_echo && outcome == "sent" && trouble.is_some()) {
         leader.report(tenant_of(&groups[0].key), &integration.name, trouble);
     }

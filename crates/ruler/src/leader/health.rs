@@ -21,38 +21,113 @@ const TROUBLE_LASTS: i64 = 15 * MINUTE;
 type Problem = (TenantId, String, String);
 
 /// Returns the writes that update Bonghwa's own alerts to match its current problems.
-pub(super) fn check(leader: &Leader, catalog: &Catalog, files: BTreeMap<String, String>) -> Vec<v1::Record> {
+pub(super) fn check(
+    leader: &Leader,
+    catalog: &Catalog,
+    files: BTreeMap<String, String>,
+) -> Vec<v1::Record> {
     let (site, now) = (&leader.shared.options.site, now());
-    let files = files.into_iter().map(|(file, problem)| (TenantId::default_tenant(), file, problem)).collect();
+    let files = files
+        .into_iter()
+        .map(|(file, problem)| (TenantId::default_tenant(), file, problem))
+        .collect();
     let mut troubles = leader.troubles.lock();
     troubles.retain(|_, (_, time)| now - *time < TROUBLE_LASTS);
-    let troubles =
-        troubles.iter().map(|((tenant, name), (text, _))| (tenant.clone(), name.clone(), text.clone())).collect();
-    // Some problems must last a while before they fire, so that a half-saved file or a restart raises no alert.
+    let troubles = troubles
+        .iter()
+        .map(|((tenant, name), (text, _))| (tenant.clone(), name.clone(), text.clone()))
+        .collect();
+    // Some problems must last a while before they fire, so that a half-saved file or a restart
+    // raises no alert.
     let kinds: [(&str, &str, &str, i64, Vec<Problem>); 5] = [
-        ("block", site.locale.pick("A block is damaged", "블록 손상"), "warning", 0, damaged_blocks(catalog)),
-        ("file", site.locale.pick("A file has a mistake", "파일에 오류가 있습니다"), "warning", 2000, files),
-        ("receiver", site.locale.pick("Notifications fail", "알림 전송 실패"), "warning", MINUTE, troubles),
-        ("rule", site.locale.pick("A rule fails", "규칙 평가 실패"), "warning", MINUTE, failing_rules(catalog)),
-        ("node", site.locale.pick("A node is lost", "노드 응답 없음"), "critical", MINUTE, lost_nodes(catalog)),
+        (
+            "block",
+            site.locale.pick("A block is damaged", "블록 손상"),
+            "warning",
+            0,
+            damaged_blocks(catalog),
+        ),
+        (
+            "file",
+            site.locale
+                .pick("A file has a mistake", "파일에 오류가 있습니다"),
+            "warning",
+            2000,
+            files,
+        ),
+        (
+            "receiver",
+            site.locale.pick("Notifications fail", "알림 전송 실패"),
+            "warning",
+            MINUTE,
+            troubles,
+        ),
+        (
+            "rule",
+            site.locale.pick("A rule fails", "규칙 평가 실패"),
+            "warning",
+            MINUTE,
+            failing_rules(catalog),
+        ),
+        (
+            "node",
+            site.locale.pick("A node is lost", "노드 응답 없음"),
+            "critical",
+            MINUTE,
+            lost_nodes(catalog),
+        ),
     ];
-    let alarmed = ALERTS.raw(catalog, "").map(|(key, _)| key).filter(|key| key.split('/').nth(1) == Some(HEALTH));
+    let alarmed = ALERTS
+        .raw(catalog, "")
+        .map(|(key, _)| key)
+        .filter(|key| key.split('/').nth(1) == Some(HEALTH));
     let alarmed: Vec<TenantId> = alarmed.map(tenant_of).collect();
     let mut records = Vec::new();
     for (kind, title, severity, hold, problems) in kinds {
         let alert = |(_, subject, summary): &Problem| {
-            let labels = [("alertname", ALERT), ("service", "bonghwa"), ("severity", severity), (kind, subject)];
-            let mut annotations =
-                Labels::from([(annotation::TITLE.into(), title.into()), ("summary".into(), summary.clone())]);
+            let labels = [
+                ("alertname", ALERT),
+                ("service", "bonghwa"),
+                ("severity", severity),
+                (kind, subject),
+            ];
+            let mut annotations = Labels::from([
+                (annotation::TITLE.into(), title.into()),
+                ("summary".into(), summary.clone()),
+            ]);
             annotations.extend(link_runbook(ALERT, site));
-            (labels.map(|(name, value)| (name.into(), value.into())).into(), ("1".into(), annotations))
+            (
+                labels
+                    .map(|(name, value)| (name.into(), value.into()))
+                    .into(),
+                ("1".into(), annotations),
+            )
         };
-        for tenant in BTreeSet::from_iter(problems.iter().map(|(tenant, ..)| tenant).chain(&alarmed)) {
+        for tenant in
+            BTreeSet::from_iter(problems.iter().map(|(tenant, ..)| tenant).chain(&alarmed))
+        {
             let prefix = format!("{tenant}/{HEALTH}/{kind}/");
-            let found = problems.iter().filter(|(of, ..)| of == tenant).map(alert).collect();
-            let mut active = Active::restore(ALERTS.under(catalog, &prefix).map(|(_, alert)| alert));
-            let changed = active.update(found, false, Timing { hold, keep_firing: 0 }, now);
-            records.extend(changed.iter().map(|alert| put_alert(&format!("{prefix}{}", alert.id), alert)));
+            let found = problems
+                .iter()
+                .filter(|(of, ..)| of == tenant)
+                .map(alert)
+                .collect();
+            let mut active =
+                Active::restore(ALERTS.under(catalog, &prefix).map(|(_, alert)| alert));
+            let changed = active.update(
+                found,
+                false,
+                Timing {
+                    hold,
+                    keep_firing: 0,
+                },
+                now,
+            );
+            records.extend(
+                changed
+                    .iter()
+                    .map(|alert| put_alert(&format!("{prefix}{}", alert.id), alert)),
+            );
         }
     }
     records
@@ -61,26 +136,51 @@ pub(super) fn check(leader: &Leader, catalog: &Catalog, files: BTreeMap<String, 
 /// Returns the first failing rule of each group.
 fn failing_rules(catalog: &Catalog) -> Vec<Problem> {
     let failing = STATUS.under(catalog, "").filter_map(|(key, status)| {
-        let (at, error) = status.rules.into_iter().enumerate().find_map(|(at, (_, error))| Some((at, error?)))?;
+        let (at, error) = status
+            .rules
+            .into_iter()
+            .enumerate()
+            .find_map(|(at, (_, error))| Some((at, error?)))?;
         let group = GROUPS.get(catalog, key)?;
-        Some((tenant_of(key), format!("{}: {}", group.namespace, group.spec.rules.get(at)?.name()), error))
+        Some((
+            tenant_of(key),
+            format!("{}: {}", group.namespace, group.spec.rules.get(at)?.name()),
+            error,
+        ))
     });
     failing.collect()
 }
 
-/// Finds unreachable nodes that store data or were the last of their role. Other nodes are ignored, because every
-/// deployment replaces them.
+/// Finds unreachable nodes that store data or were the last of their role. Other nodes are ignored,
+/// because every deployment replaces them.
 fn lost_nodes(catalog: &Catalog) -> Vec<Problem> {
-    let silent = catalog.nodes().filter(|node| matches!(node.state(), NodeState::Unreachable | NodeState::Lost));
+    let silent = catalog
+        .nodes()
+        .filter(|node| matches!(node.state(), NodeState::Unreachable | NodeState::Lost));
     let missed = silent.filter(|node| {
         node.has_role("meta")
-            || catalog.all_partitions().any(|partition| partition.replicas.contains(&node.id))
-            || node.role_names().any(|role| catalog.active_nodes(role).next().is_none())
+            || catalog
+                .all_partitions()
+                .any(|partition| partition.replicas.contains(&node.id))
+            || node
+                .role_names()
+                .any(|role| catalog.active_nodes(role).next().is_none())
     });
-    let roles = |node: &v1::Node| format!("{} ({})", node.address, Vec::from_iter(node.role_names()).join(", "));
-    missed.map(|node| (TenantId::default_tenant(), node.name.clone(), roles(node))).collect()
+    let roles = |node: &v1::Node| {
+        format!(
+            "{} ({})",
+            node.address,
+            Vec::from_iter(node.role_names()).join(", ")
+        )
+    };
+    missed
+        .map(|node| (TenantId::default_tenant(), node.name.clone(), roles(node)))
+        .collect()
 }
 
 fn damaged_blocks(catalog: &Catalog) -> Vec<Problem> {
-    catalog.damaged_blocks().map(|(path, what)| (TenantId::default_tenant(), path.into(), what.into())).collect()
+    catalog
+        .damaged_blocks()
+        .map(|(path, what)| (TenantId::default_tenant(), path.into(), what.into()))
+        .collect()
 }

@@ -1,5 +1,5 @@
-//! Schedules the search for an alert's cause. It repeats the search, because at first there are too few errors for a
-//! statistical test.
+//! Schedules the search for an alert's cause. It repeats the search, because at first there are too
+//! few errors for a statistical test.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -21,7 +21,9 @@ const CONCURRENT: usize = 2;
 
 /// Returns whether an alert has just fired, and its investigation has no result yet.
 pub(super) fn is_awaited(catalog: &Catalog, alert: &Alert, now: i64) -> bool {
-    Symptom::of(alert).is_some() && now - alert.starts_at() < PATIENCE && !EVIDENCE.has(catalog, &alert.id)
+    Symptom::of(alert).is_some()
+        && now - alert.starts_at() < PATIENCE
+        && !EVIDENCE.has(catalog, &alert.id)
 }
 
 pub(super) async fn run(leader: Arc<Leader>) {
@@ -34,17 +36,30 @@ pub(super) async fn run(leader: Arc<Leader>) {
         running.retain(|_, task| !task.is_finished());
         done.retain(|key, _| ALERTS.has(&catalog, key));
         let open = |key: &str| !running.contains_key(key) && done.get(key) != Some(&ROUNDS.len());
-        let mut keys: Vec<&str> = ALERTS.raw(&catalog, "").map(|(key, _)| key).filter(|key| open(key)).collect();
+        let mut keys: Vec<&str> = ALERTS
+            .raw(&catalog, "")
+            .map(|(key, _)| key)
+            .filter(|key| open(key))
+            .collect();
         keys.sort_by_key(|key| done.get(*key));
-        for (key, alert) in keys.into_iter().filter_map(|key| Some((key, ALERTS.get(&catalog, key)?))) {
-            let rounds = ROUNDS.iter().filter(|after| alert.starts_at() + **after * 1000 <= now).count();
+        for (key, alert) in keys
+            .into_iter()
+            .filter_map(|key| Some((key, ALERTS.get(&catalog, key)?)))
+        {
+            let rounds = ROUNDS
+                .iter()
+                .filter(|after| alert.starts_at() + **after * 1000 <= now)
+                .count();
             if Symptom::of(&alert).is_none() {
                 done.insert(key.into(), ROUNDS.len());
             } else if alert.is_firing(now)
                 && running.len() < CONCURRENT
                 && done.insert(key.into(), rounds) < Some(rounds)
             {
-                running.insert(key.into(), seam::spawn(investigate(leader.clone(), key.into(), alert)));
+                running.insert(
+                    key.into(),
+                    seam::spawn(investigate(leader.clone(), key.into(), alert)),
+                );
             }
         }
         seam::sleep(started.elapsed() * 5).await;
@@ -54,10 +69,12 @@ pub(super) async fn run(leader: Arc<Leader>) {
 
 async fn investigate(leader: Arc<Leader>, key: String, alert: Alert) {
     let store = async |evidence: &Labels| {
-        // Ignore changes that only bring a newer log line or different numbers, because each stored change edits a sent
-        // message.
+        // Ignore changes that only bring a newer log line or different numbers, because each stored
+        // change edits a sent message.
         let gist = |evidence: &Labels| {
-            let causes = evidence.get(annotation::CAUSE).map(|causes| causes.replace(|c: char| c.is_ascii_digit(), ""));
+            let causes = evidence
+                .get(annotation::CAUSE)
+                .map(|causes| causes.replace(|c: char| c.is_ascii_digit(), ""));
             (Vec::from_iter(evidence.keys().cloned()), causes)
         };
         match EVIDENCE.get(&leader.shared.store.view.current(), &alert.id) {
@@ -71,17 +88,27 @@ async fn investigate(leader: Arc<Leader>, key: String, alert: Alert) {
         let mut whole = std::pin::pin!(case.evidence());
         let evidence = match seam::timeout(SECOND * 2 / 3, &mut whole).await {
             Ok(Ok(evidence)) => evidence,
-            // Store the example log line now, so that the notification can include it without waiting for the causes.
+            // Store the example log line now, so that the notification can include it without
+            // waiting for the causes.
             early => {
                 if !EVIDENCE.has(&leader.shared.store.view.current(), &alert.id) {
                     store(&case.example).await?;
                 }
-                if let Ok(failed) = early { failed? } else { whole.await? }
+                if let Ok(failed) = early {
+                    failed?
+                } else {
+                    whole.await?
+                }
             }
         };
         store(&evidence).await
     };
     if let Err(error) = investigation.await {
-        tracing::warn!(alert = alert.title(), service = alert.service(), error, "the cause was not looked for");
+        tracing::warn!(
+            alert = alert.title(),
+            service = alert.service(),
+            error,
+            "the cause was not looked for"
+        );
     }
 }

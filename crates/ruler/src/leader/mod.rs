@@ -1,5 +1,5 @@
-//! The work that only one ruler may do. That ruler holds a lease, and keeps it until it stops or becomes unreachable.
-//! Meta refuses the writes of a ruler that has lost the lease.
+//! The work that only one ruler may do. That ruler holds a lease, and keeps it until it stops or
+//! becomes unreachable. Meta refuses the writes of a ruler that has lost the lease.
 
 mod deliver;
 mod external;
@@ -30,7 +30,8 @@ const SECOND: Duration = Duration::from_secs(1);
 /// What the leader's tasks share.
 struct Leader {
     shared: Arc<Shared>,
-    /// The last valid configuration of the receivers. It applies to all tenants without their own configuration.
+    /// The last valid configuration of the receivers. It applies to all tenants without their own
+    /// configuration.
     config: Mutex<Option<Arc<Config>>>,
     /// The last error of each integration, and its time.
     troubles: Mutex<BTreeMap<(TenantId, String), (String, i64)>>,
@@ -38,12 +39,20 @@ struct Leader {
 
 /// Acts as the leader whenever no other ruler does, until this ruler stops.
 pub(crate) async fn run(shared: Arc<Shared>, config: Option<Arc<Config>>) {
-    let leader = Arc::new(Leader { shared, config: Mutex::new(config), troubles: Mutex::default() });
+    let leader = Arc::new(Leader {
+        shared,
+        config: Mutex::new(config),
+        troubles: Mutex::default(),
+    });
     let (mut standby, mut complaints) = (publish::Publisher::default(), Complaints::default());
     while !leader.shared.is_stopping() {
-        // Reload the receivers on standby too, so that they are up to date when this ruler becomes the leader.
+        // Reload the receivers on standby too, so that they are up to date when this ruler becomes
+        // the leader.
         standby.follow_receivers(&leader).await;
-        if leader.is_eligible() && leader.is_vacant() && complaints.note("alarms wait", leader.acquire().await) {
+        if leader.is_eligible()
+            && leader.is_vacant()
+            && complaints.note("alarms wait", leader.acquire().await)
+        {
             leader.lead().await;
         }
         seam::sleep(SECOND / 2).await;
@@ -63,41 +72,62 @@ impl Leader {
         deliver::run(self).await;
         drop(tasks);
         metrics::LEADER.set(0);
-        // Give up the leadership. Both calls have no effect if another ruler already holds the lease.
+        // Give up the leadership. Both calls have no effect if another ruler already holds the
+        // lease.
         let _ = self.write(vec![LEADER.remove("")]).await;
-        let release = v1::ReleaseLease { name: LEASE.into(), holder: self.shared.store.node };
+        let release = v1::ReleaseLease {
+            name: LEASE.into(),
+            holder: self.shared.store.node,
+        };
         let _ = self.shared.store.execute(Kind::ReleaseLease(release)).await;
     }
 
     /// Reloads changed files, checks Bonghwa's own health, and removes expired records.
     async fn keep_house(self: Arc<Self>) {
-        let (mut publisher, mut complaints) = (publish::Publisher::default(), <[Complaints; 2]>::default());
+        let (mut publisher, mut complaints) =
+            (publish::Publisher::default(), <[Complaints; 2]>::default());
         for round in 0u64.. {
-            complaints[0].note("the rule files are not published", publisher.follow(&self).await);
+            complaints[0].note(
+                "the rule files are not published",
+                publisher.follow(&self).await,
+            );
             let catalog = self.shared.store.view.current();
             let mut records = health::check(&self, &catalog, publisher.problems());
             records.extend(sweep::orphans(&catalog));
             if round.is_multiple_of(60) {
                 records.extend(sweep::expired(&catalog));
             }
-            complaints[1].note("alerts about Bonghwa are not stored", self.write(records).await);
+            complaints[1].note(
+                "alerts about Bonghwa are not stored",
+                self.write(records).await,
+            );
             seam::sleep(SECOND).await;
         }
     }
 
-    /// Returns whether this ruler may lead. Without a configuration it would remove the other rulers' rules, so it then
-    /// leads only if it is alone.
+    /// Returns whether this ruler may lead. Without a configuration it would remove the other
+    /// rulers' rules, so it then leads only if it is alone.
     fn is_eligible(&self) -> bool {
         let Shared { options, store, .. } = &*self.shared;
         options.has_work()
-            || store.view.current().nodes().all(|node| node.id == store.node || !node.has_role(WORK.role))
+            || store
+                .view
+                .current()
+                .nodes()
+                .all(|node| node.id == store.node || !node.has_role(WORK.role))
     }
 
     /// Returns whether no other ruler leads.
     fn is_vacant(&self) -> bool {
         let catalog = self.shared.store.view.current();
-        let other = LEADER.get(&catalog, "").filter(|leader| *leader != self.shared.store.node);
-        other.is_none_or(|leader| catalog.active_nodes(WORK.role).all(|node| node.id != leader))
+        let other = LEADER
+            .get(&catalog, "")
+            .filter(|leader| *leader != self.shared.store.node);
+        other.is_none_or(|leader| {
+            catalog
+                .active_nodes(WORK.role)
+                .all(|node| node.id != leader)
+        })
     }
 
     fn goes_on(&self) -> bool {
@@ -106,9 +136,15 @@ impl Leader {
 
     async fn acquire(&self) -> Result<(), String> {
         let store = &self.shared.store;
-        // Try an empty write before taking the lease. It fails without side effects while the cluster has older nodes.
+        // Try an empty write before taking the lease. It fails without side effects while the
+        // cluster has older nodes.
         store.confirm("").await?;
-        store.execute(Kind::AcquireLease(v1::AcquireLease { name: LEASE.into(), holder: store.node })).await?;
+        store
+            .execute(Kind::AcquireLease(v1::AcquireLease {
+                name: LEASE.into(),
+                holder: store.node,
+            }))
+            .await?;
         self.write(vec![LEADER.put("", &store.node)]).await
     }
 
@@ -133,7 +169,11 @@ struct Complaints(Option<String>);
 impl Complaints {
     /// Logs the error if it is new. Returns whether the result is `Ok`.
     fn note(&mut self, what: &str, result: Result<(), String>) -> bool {
-        if let Some(error) = result.as_ref().err().filter(|error| self.0.as_ref() != Some(*error)) {
+        if let Some(error) = result
+            .as_ref()
+            .err()
+            .filter(|error| self.0.as_ref() != Some(*error))
+        {
             tracing::warn!("{what}: {error}");
         }
         self.0 = result.err();

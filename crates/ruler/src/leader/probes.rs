@@ -22,7 +22,10 @@ pub(super) async fn run(shared: Arc<Shared>) {
         return;
     }
     // Turn off connection reuse, so that each probe sees what a new visitor would see.
-    let client = reqwest::Client::builder().user_agent("Bonghwa").tls_info(true).pool_max_idle_per_host(0);
+    let client = reqwest::Client::builder()
+        .user_agent("Bonghwa")
+        .tls_info(true)
+        .pool_max_idle_per_host(0);
     let client = match client.no_proxy().timeout(TIMEOUT).build() {
         Ok(client) => client,
         Err(error) => return tracing::error!(%error, "probes cannot run"),
@@ -30,8 +33,13 @@ pub(super) async fn run(shared: Arc<Shared>) {
     let (tenant, mut complaints) = (TenantId::default_tenant(), Complaints::default());
     loop {
         let (started, time) = (seam::now(), now());
-        let samples = futures::future::join_all(shared.options.probes.iter().map(|url| probe(&client, url))).await;
-        complaints.note("probes are not stored", series::write(&*shared.sink, &tenant, &samples.concat(), time).await);
+        let samples =
+            futures::future::join_all(shared.options.probes.iter().map(|url| probe(&client, url)))
+                .await;
+        complaints.note(
+            "probes are not stored",
+            series::write(&*shared.sink, &tenant, &samples.concat(), time).await,
+        );
         seam::sleep(INTERVAL.saturating_sub(started.elapsed())).await;
     }
 }
@@ -40,20 +48,35 @@ async fn probe(client: &reqwest::Client, url: &str) -> Vec<Sample> {
     let started = seam::now();
     let answer = client.get(url).send().await.ok();
     let status = answer.as_ref().map_or(0, |answer| answer.status().as_u16());
-    let certificate =
-        answer.and_then(|answer| Certificate::from_der(answer.extensions().get::<TlsInfo>()?.peer_certificate()?).ok());
+    let certificate = answer.and_then(|answer| {
+        Certificate::from_der(answer.extensions().get::<TlsInfo>()?.peer_certificate()?).ok()
+    });
     let values = [
         ("probe_success", Some((200..300).contains(&status).into())),
         ("probe_http_status_code", Some(status.into())),
-        ("probe_duration_seconds", Some(started.elapsed().as_secs_f64())),
+        (
+            "probe_duration_seconds",
+            Some(started.elapsed().as_secs_f64()),
+        ),
         (
             "probe_ssl_earliest_cert_expiry",
-            certificate.map(|c| c.tbs_certificate.validity.not_after.to_unix_duration().as_secs_f64()),
+            certificate.map(|c| {
+                c.tbs_certificate
+                    .validity
+                    .not_after
+                    .to_unix_duration()
+                    .as_secs_f64()
+            }),
         ),
     ];
     let labels = |name| Labels::new([(METRIC_NAME, name), ("job", "probe"), ("instance", url)]);
     values
         .into_iter()
-        .filter_map(|(name, value)| Some(Sample { labels: labels(name), point: Point::Float(value?) }))
+        .filter_map(|(name, value)| {
+            Some(Sample {
+                labels: labels(name),
+                point: Point::Float(value?),
+            })
+        })
         .collect()
 }

@@ -7,7 +7,9 @@ use bonghwa_alerting::Alert;
 use bonghwa_cluster::Catalog;
 use bonghwa_protocol::v1;
 
-use crate::store::{ALERTS, EVIDENCE, GROUPS, HEALTH, HISTORY, POSTED, SILENCES, STATUS, group_of, put_alert};
+use crate::store::{
+    ALERTS, EVIDENCE, GROUPS, HEALTH, HISTORY, POSTED, SILENCES, STATUS, group_of, put_alert,
+};
 use crate::{DAY, now};
 
 /// How long alerts and silences are kept after they end, in milliseconds.
@@ -17,28 +19,69 @@ const HISTORY_BYTES: usize = 2 << 20;
 
 /// Ends the alerts of groups that were removed.
 pub(super) fn orphans(catalog: &Catalog) -> Vec<v1::Record> {
-    let is_gone = |group: &str| !GROUPS.has(catalog, group) && !group.ends_with(POSTED) && !group.ends_with(HEALTH);
-    let alerts = ALERTS.raw(catalog, "").filter(|(key, _)| is_gone(group_of(key))).filter_map(|(key, _)| {
-        let alert = ALERTS.get(catalog, key).filter(|alert| alert.ends_at.is_none())?;
-        Some(put_alert(key, &Alert { ends_at: Some(now()), ..alert }))
-    });
-    alerts.chain(STATUS.raw(catalog, "").filter(|(key, _)| is_gone(key)).map(|(key, _)| STATUS.remove(key))).collect()
+    let is_gone = |group: &str| {
+        !GROUPS.has(catalog, group) && !group.ends_with(POSTED) && !group.ends_with(HEALTH)
+    };
+    let alerts = ALERTS
+        .raw(catalog, "")
+        .filter(|(key, _)| is_gone(group_of(key)))
+        .filter_map(|(key, _)| {
+            let alert = ALERTS
+                .get(catalog, key)
+                .filter(|alert| alert.ends_at.is_none())?;
+            Some(put_alert(
+                key,
+                &Alert {
+                    ends_at: Some(now()),
+                    ..alert
+                },
+            ))
+        });
+    alerts
+        .chain(
+            STATUS
+                .raw(catalog, "")
+                .filter(|(key, _)| is_gone(key))
+                .map(|(key, _)| STATUS.remove(key)),
+        )
+        .collect()
 }
 
 /// Removes old alerts, old silences, and the investigation results of deleted alerts.
 pub(super) fn expired(catalog: &Catalog) -> Vec<v1::Record> {
     let oldest = now() - KEPT;
-    let ends = |key| HISTORY.get(catalog, key).and_then(|alert| alert.ends_at).unwrap_or(0);
-    let mut history: Vec<_> =
-        HISTORY.raw(catalog, "").map(|(key, value)| (Reverse(ends(key)), key, value.len())).collect();
+    let ends = |key| {
+        HISTORY
+            .get(catalog, key)
+            .and_then(|alert| alert.ends_at)
+            .unwrap_or(0)
+    };
+    let mut history: Vec<_> = HISTORY
+        .raw(catalog, "")
+        .map(|(key, value)| (Reverse(ends(key)), key, value.len()))
+        .collect();
     history.sort();
     let mut bytes = 0;
     history.retain(|(Reverse(end), _, size)| {
         bytes += size;
         *end < oldest || bytes > HISTORY_BYTES
     });
-    let ids: HashSet<&str> = ALERTS.raw(catalog, "").filter_map(|(key, _)| key.rsplit('/').next()).collect();
-    let evidence = EVIDENCE.raw(catalog, "").filter(|(id, _)| !ids.contains(id)).map(|(id, _)| EVIDENCE.remove(id));
-    let silences = SILENCES.under(catalog, "").filter(|(_, s)| s.ends_at < oldest).map(|(key, _)| SILENCES.remove(key));
-    history.into_iter().map(|(_, key, _)| HISTORY.remove(key)).chain(evidence).chain(silences).collect()
+    let ids: HashSet<&str> = ALERTS
+        .raw(catalog, "")
+        .filter_map(|(key, _)| key.rsplit('/').next())
+        .collect();
+    let evidence = EVIDENCE
+        .raw(catalog, "")
+        .filter(|(id, _)| !ids.contains(id))
+        .map(|(id, _)| EVIDENCE.remove(id));
+    let silences = SILENCES
+        .under(catalog, "")
+        .filter(|(_, s)| s.ends_at < oldest)
+        .map(|(key, _)| SILENCES.remove(key));
+    history
+        .into_iter()
+        .map(|(_, key, _)| HISTORY.remove(key))
+        .chain(evidence)
+        .chain(silences)
+        .collect()
 }

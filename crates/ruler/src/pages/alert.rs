@@ -18,28 +18,49 @@ const HOURS: [i64; 3] = [1, 4, 24];
 
 /// Returns the alert with an id, and its key.
 fn find<'a>(call: &'a Call, id: &str) -> Option<(&'a str, Alert)> {
-    let mut keys = ALERTS.raw(&call.catalog, "").chain(HISTORY.raw(&call.catalog, "")).map(|(key, _)| key);
+    let mut keys = ALERTS
+        .raw(&call.catalog, "")
+        .chain(HISTORY.raw(&call.catalog, ""))
+        .map(|(key, _)| key);
     let key = keys.find(|key| key.rsplit('/').next() == Some(id))?;
-    store::alerts(&call.catalog, key).pop().or_else(|| Some((key, HISTORY.get(&call.catalog, key)?)))
+    store::alerts(&call.catalog, key)
+        .pop()
+        .or_else(|| Some((key, HISTORY.get(&call.catalog, key)?)))
 }
 
 /// Returns the expression of the alert's rule, if it is PromQL.
 fn promql(call: &Call, key: &str) -> Option<bonghwa_promql::Query> {
     let spec = GROUPS.get(&call.catalog, group_of(key))?.spec;
-    let at = spec.rule_ids().iter().position(|id| key.split('/').nth(2) == Some(id))?;
+    let at = spec
+        .rule_ids()
+        .iter()
+        .position(|id| key.split('/').nth(2) == Some(id))?;
     bonghwa_promql::Query::parse(&spec.rules[at].expr).ok()
 }
 
 pub(super) async fn show(call: Call, Path(id): Path<String>) -> Response {
     let locale = call.api.site.locale;
-    let Some((key, alert)) = find(&call, &id) else { return missing(locale) };
-    let (silences, query) = (SILENCES.of(&call.catalog, &tenant_of(key)), promql(&call, key));
-    let notified = Alert { labels: call.api.site.labels(&alert), ..Alert::default() };
-    let until =
-        Muting::new(None, &silences, &[], call.now).silences(&notified).iter().map(|silence| silence.ends_at).max();
+    let Some((key, alert)) = find(&call, &id) else {
+        return missing(locale);
+    };
+    let (silences, query) = (
+        SILENCES.of(&call.catalog, &tenant_of(key)),
+        promql(&call, key),
+    );
+    let notified = Alert {
+        labels: call.api.site.labels(&alert),
+        ..Alert::default()
+    };
+    let until = Muting::new(None, &silences, &[], call.now)
+        .silences(&notified)
+        .iter()
+        .map(|silence| silence.ends_at)
+        .max();
     let explore = explore(&call, &alert, query.as_ref().map(|query| query.text()));
     let telemetry = match &call.api.data {
-        Some(data) => telemetry::sections(&data.of([tenant_of(key)]), &alert, query, locale, call.now).await,
+        Some(data) => {
+            telemetry::sections(&data.of([tenant_of(key)]), &alert, query, locale, call.now).await
+        }
         None => Markup::default(),
     };
     let body = html! {
@@ -78,9 +99,9 @@ fn explore(call: &Call, alert: &Alert, promql: Option<&str>) -> Option<url::Url>
             json!({ "refId": "A", "queryType": "traceql", "query": alert.annotations.get(annotation::TRACE_ID)? }),
         ),
     };
-    let range =
-        json!({ "from": (alert.active_at - HOUR).to_string(), "to": alert.ends_at.unwrap_or(call.now).to_string() });
-    let panes = json!({ "a": { "datasource": source, "queries": [query], "range": range } }).to_string();
+    let range = json!({ "from": (alert.active_at - HOUR).to_string(), "to": alert.ends_at.unwrap_or(call.now).to_string() });
+    let panes =
+        json!({ "a": { "datasource": source, "queries": [query], "range": range } }).to_string();
     url::Url::parse_with_params(
         &format!("{}/explore", call.api.site.grafana_url),
         [("schemaVersion", "1"), ("panes", &panes)],
@@ -91,7 +112,9 @@ fn explore(call: &Call, alert: &Alert, promql: Option<&str>) -> Option<url::Url>
 /// Asks the user to confirm a silence. Link previews fetch this page, so a GET must change nothing.
 pub(super) async fn confirm(call: Call, Path(id): Path<String>) -> Response {
     let locale = call.api.site.locale;
-    let Some((_, alert)) = find(&call, &id) else { return missing(locale) };
+    let Some((_, alert)) = find(&call, &id) else {
+        return missing(locale);
+    };
     let body = html! {
         (heading(&call, &alert))
         @if !alert.is_resolved(call.now) {
@@ -108,17 +131,28 @@ pub(super) struct Chosen {
     hours: i64,
 }
 
-pub(super) async fn silence(call: Call, Path(id): Path<String>, Form(Chosen { hours }): Form<Chosen>) -> Answer {
-    let Some((key, alert)) = find(&call, &id) else { return Ok(missing(call.api.site.locale)) };
+pub(super) async fn silence(
+    call: Call,
+    Path(id): Path<String>,
+    Form(Chosen { hours }): Form<Chosen>,
+) -> Answer {
+    let Some((key, alert)) = find(&call, &id) else {
+        return Ok(missing(call.api.site.locale));
+    };
     // Create no silence for a resolved alert. Otherwise an old link could silence the next outage.
     if !alert.is_resolved(call.now) {
         let silence = Silence {
-            // Derive the silence's id from the alert's id, so that using the link again creates no second silence.
+            // Derive the silence's id from the alert's id, so that using the link again creates no
+            // second silence.
             id: silences::uuid(&hashed(&[&id]).repeat(2)),
             matchers: alert
                 .labels
                 .into_iter()
-                .map(|(name, value)| SilenceMatcher { name, value, ..Default::default() })
+                .map(|(name, value)| SilenceMatcher {
+                    name,
+                    value,
+                    ..Default::default()
+                })
                 .collect(),
             starts_at: call.now,
             ends_at: call.now + hours.clamp(HOURS[0], HOURS[2]) * HOUR,

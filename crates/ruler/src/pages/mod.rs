@@ -1,4 +1,5 @@
-//! Pages for browsers, made for phones. They have no scripts. Their links are relative, so they work behind a prefix.
+//! Pages for browsers, made for phones. They have no scripts. Their links are relative, so they
+//! work behind a prefix.
 
 mod alert;
 mod overview;
@@ -16,11 +17,15 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use crate::api::{Api, Call, Routes};
 
-/// Returns the pages that messages link to. They need no credentials, and they may have a listener of their own.
+/// Returns the pages that messages link to. They need no credentials, and they may have a listener
+/// of their own.
 pub fn linked_pages(api: Arc<Api>) -> Router {
     let routes = Routes::new()
         .route("/alerts/{id}", get(alert::show))
-        .route("/alerts/{id}/silence", get(alert::confirm).post(alert::silence))
+        .route(
+            "/alerts/{id}/silence",
+            get(alert::confirm).post(alert::silence),
+        )
         .route("/runbooks/{name}", get(runbook_page));
     routes.with_state(api)
 }
@@ -46,7 +51,10 @@ fn page(locale: Locale, title: &str, body: Markup) -> Response {
         }
     };
     let headers = [
-        (header::CONTENT_SECURITY_POLICY, "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'"),
+        (
+            header::CONTENT_SECURITY_POLICY,
+            "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'",
+        ),
         // Anyone who knows an alert's URL can open it, so keep the URL out of referrers and caches.
         (header::REFERRER_POLICY, "no-referrer"),
         (header::CACHE_CONTROL, "no-store"),
@@ -55,9 +63,15 @@ fn page(locale: Locale, title: &str, body: Markup) -> Response {
 }
 
 fn missing(locale: Locale) -> Response {
-    let text =
-        locale.pick("This link is wrong, or its alert ended long ago.", "잘못된 링크이거나 오래전에 끝난 알림입니다.");
-    (StatusCode::NOT_FOUND, page(locale, "404", html! { p { (text) } })).into_response()
+    let text = locale.pick(
+        "This link is wrong, or its alert ended long ago.",
+        "잘못된 링크이거나 오래전에 끝난 알림입니다.",
+    );
+    (
+        StatusCode::NOT_FOUND,
+        page(locale, "404", html! { p { (text) } }),
+    )
+        .into_response()
 }
 
 fn state(alert: &Alert, locale: Locale, now: i64) -> &'static str {
@@ -71,7 +85,10 @@ fn state(alert: &Alert, locale: Locale, now: i64) -> &'static str {
 /// Renders a built-in runbook. Its Markdown is trusted, because it is part of Bonghwa.
 fn runbook(alert: &str, locale: Locale) -> Option<Markup> {
     let mut out = String::new();
-    pulldown_cmark::html::push_html(&mut out, pulldown_cmark::Parser::new(crate::rules::runbook(alert, locale)?));
+    pulldown_cmark::html::push_html(
+        &mut out,
+        pulldown_cmark::Parser::new(crate::rules::runbook(alert, locale)?),
+    );
     Some(PreEscaped(out))
 }
 

@@ -14,12 +14,18 @@ const MAX_ROWS: usize = 200;
 
 pub(super) async fn home(call: Call) -> Response {
     let (locale, now) = (call.api.site.locale, call.now);
-    let mut alerts: Vec<_> = call.tenants.iter().flat_map(|tenant| ALERTS.of(&call.catalog, tenant)).collect();
+    let mut alerts: Vec<_> = call
+        .tenants
+        .iter()
+        .flat_map(|tenant| ALERTS.of(&call.catalog, tenant))
+        .collect();
     alerts.retain(|alert| !alert.is_resolved(now));
     alerts.sort_by_key(|alert| (alert.fired_at.is_none(), alert.rank(), -alert.starts_at()));
-    let notifies =
-        store::routing(&call.catalog, call.tenants.first()).is_some() || !call.api.alertmanager_urls.is_empty();
-    let services = services(&call).await.unwrap_or_else(|error| html! { p { (error) } });
+    let notifies = store::routing(&call.catalog, call.tenants.first()).is_some()
+        || !call.api.alertmanager_urls.is_empty();
+    let services = services(&call)
+        .await
+        .unwrap_or_else(|error| html! { p { (error) } });
     let body = html! {
         h1 { "Bonghwa" }
         h2 { (locale.pick("Alerts: ", "알림: ")) (alerts.len()) }
@@ -46,18 +52,20 @@ pub(super) async fn home(call: Call) -> Response {
 
 async fn services(call: &Call) -> Result<Markup, String> {
     let locale = call.api.site.locale;
-    let data = call
-        .api
-        .data
-        .as_ref()
-        .ok_or(locale.pick("Open this page on a querier.", "querier 노드에서 이 페이지를 여세요."))?;
+    let data = call.api.data.as_ref().ok_or(locale.pick(
+        "Open this page on a querier.",
+        "querier 노드에서 이 페이지를 여세요.",
+    ))?;
     let query = format!(
         "SELECT service_name, sum(1 - line) AS spans, sum(line) AS lines, sum(error) AS errors FROM ( \
            SELECT service_name, time, 1 AS line, CAST({ERROR_LINE} AS BIGINT) AS error FROM logs UNION ALL \
            SELECT service_name, start_time AS time, 0 AS line, 0 AS error FROM spans) \
          WHERE time > now() - INTERVAL '5 minutes' GROUP BY 1 ORDER BY 4 DESC, 1 LIMIT {MAX_ROWS}"
     );
-    let rows = data.of(Vec::from_iter(call.tenants.iter().cloned())).select::<4>(query).await?;
+    let rows = data
+        .of(Vec::from_iter(call.tenants.iter().cloned()))
+        .select::<4>(query)
+        .await?;
     Ok(html! {
         table {
             tr { @for name in locale.pick(["Service", "Spans", "Logs", "Errors"], ["서비스", "스팬", "로그", "오류"]) { th { (name) } } }
@@ -68,9 +76,14 @@ async fn services(call: &Call) -> Result<Markup, String> {
 
 pub(super) async fn silences(call: Call) -> Response {
     let (locale, now) = (call.api.site.locale, call.now);
-    let all = call.tenants.iter().flat_map(|tenant| SILENCES.of(&call.catalog, tenant));
-    let (open, title) =
-        (Vec::from_iter(all.filter(|silence| silence.ends_at > now)), locale.pick("Silences", "꺼진 알림"));
+    let all = call
+        .tenants
+        .iter()
+        .flat_map(|tenant| SILENCES.of(&call.catalog, tenant));
+    let (open, title) = (
+        Vec::from_iter(all.filter(|silence| silence.ends_at > now)),
+        locale.pick("Silences", "꺼진 알림"),
+    );
     let body = html! {
         a href="." { "Bonghwa" }
         h1 { (title) ": " (open.len()) }

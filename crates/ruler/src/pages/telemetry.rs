@@ -1,4 +1,5 @@
-//! What an alert's page shows of the telemetry: a graph, error log lines, and a trace as a waterfall.
+//! What an alert's page shows of the telemetry: a graph, error log lines, and a trace as a
+//! waterfall.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,11 +28,27 @@ struct Sections<'a> {
     now: i64,
 }
 
-pub(super) async fn sections(reader: &Reader, alert: &Alert, query: Option<Query>, locale: Locale, now: i64) -> Markup {
+pub(super) async fn sections(
+    reader: &Reader,
+    alert: &Alert,
+    query: Option<Query>,
+    locale: Locale,
+    now: i64,
+) -> Markup {
     let end = alert.ends_at.map_or(now, |end| end.min(now));
-    let page = Sections { reader, alert, locale, period: (end - BARS * STEP, end), now };
+    let page = Sections {
+        reader,
+        alert,
+        locale,
+        period: (end - BARS * STEP, end),
+        now,
+    };
     let all = futures::future::try_join3(page.graph(query), page.lines(), page.trace());
-    match seam::timeout(PATIENCE, all).await.map_err(|error| error.to_string()).flatten() {
+    match seam::timeout(PATIENCE, all)
+        .await
+        .map_err(|error| error.to_string())
+        .flatten()
+    {
         Ok((graph, lines, trace)) => html! { (graph) (lines) (trace) },
         Err(error) => {
             tracing::warn!(error, "an alert's page lacks its telemetry");
@@ -41,9 +58,13 @@ pub(super) async fn sections(reader: &Reader, alert: &Alert, query: Option<Query
 }
 
 impl Sections<'_> {
-    /// Returns the SQL table and filter for the service's error logs, or `None` if the alert is not about errors.
+    /// Returns the SQL table and filter for the service's error logs, or `None` if the alert is not
+    /// about errors.
     fn errors(&self) -> Option<String> {
-        let logs = format!("logs WHERE {ERROR_LINE} AND {}", during(self.alert.service(), "time", self.period));
+        let logs = format!(
+            "logs WHERE {ERROR_LINE} AND {}",
+            during(self.alert.service(), "time", self.period)
+        );
         (Symptom::of(self.alert) == Some(Symptom::Errors)).then_some(logs)
     }
 
@@ -60,22 +81,37 @@ impl Sections<'_> {
                 .await?;
             return Ok((
                 self.locale.pick("Errors in 30 s", "30초당 오류"),
-                counts.iter().map(|[bar, count]| (number(bar), number(count))).collect(),
+                counts
+                    .iter()
+                    .map(|[bar, count]| (number(bar), number(count)))
+                    .collect(),
             ));
         }
-        let Some(query) = query else { return Ok(Default::default()) };
-        let (Value::Matrix(all), _) =
-            self.reader.promql(&Arc::new(query), Params::range(from + STEP, to, STEP)).await?
+        let Some(query) = query else {
+            return Ok(Default::default());
+        };
+        let (Value::Matrix(all), _) = self
+            .reader
+            .promql(&Arc::new(query), Params::range(from + STEP, to, STEP))
+            .await?
         else {
             return Ok(Default::default());
         };
         let own = all.into_iter().find(|series| {
-            series.labels.iter().all(|(name, value)| name == METRIC_NAME || self.alert.label(name) == value)
+            series
+                .labels
+                .iter()
+                .all(|(name, value)| name == METRIC_NAME || self.alert.label(name) == value)
         });
-        let points = own.into_iter().flat_map(|series| series.floats).filter(|(_, value)| value.is_finite());
+        let points = own
+            .into_iter()
+            .flat_map(|series| series.floats)
+            .filter(|(_, value)| value.is_finite());
         Ok((
             self.locale.pick("Value of the rule", "규칙의 값"),
-            points.map(|(time, value)| ((time - from) / STEP - 1, value)).collect(),
+            points
+                .map(|(time, value)| ((time - from) / STEP - 1, value))
+                .collect(),
         ))
     }
 
@@ -97,7 +133,9 @@ impl Sections<'_> {
     }
 
     async fn lines(&self) -> Result<Markup, String> {
-        let Some(errors) = self.errors() else { return Ok(Markup::default()) };
+        let Some(errors) = self.errors() else {
+            return Ok(Markup::default());
+        };
         let query = format!(
             "SELECT {} AS ms, left(body, 700), trace_id FROM {errors} ORDER BY time DESC LIMIT 5",
             millis("time")
@@ -113,7 +151,9 @@ impl Sections<'_> {
     }
 
     async fn trace(&self) -> Result<Markup, String> {
-        let Some(id) = self.alert.annotations.get(annotation::TRACE_ID) else { return Ok(Markup::default()) };
+        let Some(id) = self.alert.annotations.get(annotation::TRACE_ID) else {
+            return Ok(Markup::default());
+        };
         let query = format!(
             "SELECT CAST(start_time AS BIGINT) AS began, duration_ns, service_name, name, status_code FROM spans \
              WHERE trace_id = {} AND start_time > '{}' ORDER BY 1, 2 DESC LIMIT 50",
@@ -121,7 +161,9 @@ impl Sections<'_> {
             bonghwa_alerting::rfc3339(self.alert.active_at - HOUR),
         );
         let spans = self.reader.select::<5>(query).await?;
-        let Some(first) = spans.first().map(|[start, ..]| number::<f64>(start)) else { return Ok(Markup::default()) };
+        let Some(first) = spans.first().map(|[start, ..]| number::<f64>(start)) else {
+            return Ok(Markup::default());
+        };
         let whole = spans
             .iter()
             .map(|[start, took, ..]| number::<f64>(start) - first + number::<f64>(took))

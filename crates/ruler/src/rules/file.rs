@@ -37,15 +37,21 @@ impl RuleFile {
     pub(crate) fn parse(text: Result<String, String>) -> Self {
         let mut file = RuleFile::default();
         // Skip unit test files, which are often in the same directory as the rules.
-        let written =
-            text.and_then(|text| yaml(&text)).and_then(|value| match value.get("rule_files").and(value.get("tests")) {
+        let written = text.and_then(|text| yaml(&text)).and_then(|value| {
+            match value.get("rule_files").and(value.get("tests")) {
                 Some(_) => Ok(Written::default()),
                 None => read(value, ""),
-            });
-        for group in written.map_err(|error| file.problems.push(error)).unwrap_or_default().groups {
+            }
+        });
+        for group in written
+            .map_err(|error| file.problems.push(error))
+            .unwrap_or_default()
+            .groups
+        {
             match GroupSpec::read(group, super::Provenance::File, &mut file.problems) {
                 Ok(group) if file.groups.iter().any(|other| other.name == group.name) => {
-                    file.problems.push(format!("two groups are named {:?}: rename one", group.name));
+                    file.problems
+                        .push(format!("two groups are named {:?}: rename one", group.name));
                 }
                 Ok(group) => file.groups.push(group),
                 Err(error) => file.problems.push(error),
@@ -61,23 +67,39 @@ impl RuleFile {
 
     /// Returns the names of the groups that are read as LogQL.
     pub fn logql_groups(&self) -> impl Iterator<Item = &str> {
-        self.groups.iter().filter(|group| group.is_logql()).map(|group| group.name.as_str())
+        self.groups
+            .iter()
+            .filter(|group| group.is_logql())
+            .map(|group| group.name.as_str())
     }
 
     /// Returns the alerting rules without a `runbook_url`.
     pub fn without_runbook(&self) -> Vec<&str> {
-        let lacking =
-            self.rules().filter(|rule| rule.record.is_empty() && !rule.annotations.contains_key(annotation::RUNBOOK));
+        let lacking = self.rules().filter(|rule| {
+            rule.record.is_empty() && !rule.annotations.contains_key(annotation::RUNBOOK)
+        });
         lacking.map(RuleSpec::name).collect()
     }
 
-    /// Returns the metrics that the file's PromQL rules read, except those that its own rules write.
+    /// Returns the metrics that the file's PromQL rules read, except those that its own rules
+    /// write.
     pub fn metrics(&self) -> BTreeSet<String> {
-        let queries: Vec<Query> = self.rules().filter_map(|rule| Query::parse(&rule.expr).ok()).collect();
-        let names = queries.iter().flat_map(Query::selectors).filter_map(|selector| selector.name.clone());
-        let written: BTreeSet<&str> =
-            self.rules().map(|rule| &*rule.record).chain(["ALERTS", "ALERTS_FOR_STATE"]).collect();
-        names.filter(|name| !written.contains(name.as_str())).collect()
+        let queries: Vec<Query> = self
+            .rules()
+            .filter_map(|rule| Query::parse(&rule.expr).ok())
+            .collect();
+        let names = queries
+            .iter()
+            .flat_map(Query::selectors)
+            .filter_map(|selector| selector.name.clone());
+        let written: BTreeSet<&str> = self
+            .rules()
+            .map(|rule| &*rule.record)
+            .chain(["ALERTS", "ALERTS_FOR_STATE"])
+            .collect();
+        names
+            .filter(|name| !written.contains(name.as_str()))
+            .collect()
     }
 
     fn rules(&self) -> impl Iterator<Item = &RuleSpec> {
@@ -85,26 +107,37 @@ impl RuleFile {
     }
 }
 
-/// Lists the YAML files in a directory and its direct subdirectories. If `path` is a file, returns only that file.
+/// Lists the YAML files in a directory and its direct subdirectories. If `path` is a file, returns
+/// only that file.
 pub fn rule_files(path: &Path) -> Result<Vec<PathBuf>, String> {
     if path.is_file() {
         return Ok(vec![path.into()]);
     }
-    let (directories, mut files): (Vec<_>, Vec<_>) = entries(path)?.into_iter().partition(|path| path.is_dir());
+    let (directories, mut files): (Vec<_>, Vec<_>) =
+        entries(path)?.into_iter().partition(|path| path.is_dir());
     for directory in directories {
         files.extend(entries(&directory)?);
     }
     files.retain(|file| {
-        file.extension().is_some_and(|end| ["yml", "yaml", "rules"].iter().any(|e| end.eq_ignore_ascii_case(e)))
+        file.extension().is_some_and(|end| {
+            ["yml", "yaml", "rules"]
+                .iter()
+                .any(|e| end.eq_ignore_ascii_case(e))
+        })
     });
     files.sort();
     Ok(files)
 }
 
-/// Lists a directory without its hidden entries, because Kubernetes mounts each file a second time under `..data`.
+/// Lists a directory without its hidden entries, because Kubernetes mounts each file a second time
+/// under `..data`.
 fn entries(directory: &Path) -> Result<Vec<PathBuf>, String> {
-    let entries = std::fs::read_dir(directory)
-        .map_err(|error| format!("{}: {error}: name a directory of rule files", directory.display()))?;
+    let entries = std::fs::read_dir(directory).map_err(|error| {
+        format!(
+            "{}: {error}: name a directory of rule files",
+            directory.display()
+        )
+    })?;
     Ok(entries
         .flatten()
         .filter(|entry| !entry.file_name().to_string_lossy().starts_with('.'))
@@ -119,20 +152,49 @@ mod tests {
     #[test]
     fn each_mistake_is_named_and_the_rest_is_kept() {
         for (group, said) in [
-            ("name: b, rules: [{alert: A, expr: 'up =='}]", "group \"b\": rule 1, \"A\": `expr`"),
-            ("name: b, rules: [{alert: A, expr: 'up[5m]'}]", "instant vector"),
-            ("name: b, rules: [{alert: A, expr: up, fro: 1m}]", "did you mean `for`"),
-            ("name: b, rules: [{alert: A, expr: up, labels: {a: '{{ $x }}'}}]", "`labels.a`: line 1: the variable $x"),
-            ("name: b, rules: [{alert: A, record: a, expr: up}]", "either `alert` or `record`"),
-            ("name: b, rules: [{record: a, expr: up, for: 1m}]", "only for alerting rules"),
-            ("name: b, language: sql, rules: [{alert: A, expr: DROP TABLE logs}]", "DROP is refused"),
-            ("name: b, language: flux, rules: [{alert: A, expr: up}]", "write one of promql, logql, sql"),
+            (
+                "name: b, rules: [{alert: A, expr: 'up =='}]",
+                "group \"b\": rule 1, \"A\": `expr`",
+            ),
+            (
+                "name: b, rules: [{alert: A, expr: 'up[5m]'}]",
+                "instant vector",
+            ),
+            (
+                "name: b, rules: [{alert: A, expr: up, fro: 1m}]",
+                "did you mean `for`",
+            ),
+            (
+                "name: b, rules: [{alert: A, expr: up, labels: {a: '{{ $x }}'}}]",
+                "`labels.a`: line 1: the variable $x",
+            ),
+            (
+                "name: b, rules: [{alert: A, record: a, expr: up}]",
+                "either `alert` or `record`",
+            ),
+            (
+                "name: b, rules: [{record: a, expr: up, for: 1m}]",
+                "only for alerting rules",
+            ),
+            (
+                "name: b, language: sql, rules: [{alert: A, expr: DROP TABLE logs}]",
+                "DROP is refused",
+            ),
+            (
+                "name: b, language: flux, rules: [{alert: A, expr: up}]",
+                "write one of promql, logql, sql",
+            ),
             ("name: b, interval: 10ms", "give 1s or more"),
             ("name: a", "two groups are named \"a\""),
         ] {
-            let file =
-                RuleFile::parse(Ok(format!("groups: [{{name: a, rules: [{{record: r, expr: 1}}]}}, {{{group}}}]")));
-            assert!(file.problems.concat().contains(said) && file.count() == 1, "{group}: {:?}", file.problems);
+            let file = RuleFile::parse(Ok(format!(
+                "groups: [{{name: a, rules: [{{record: r, expr: 1}}]}}, {{{group}}}]"
+            )));
+            assert!(
+                file.problems.concat().contains(said) && file.count() == 1,
+                "{group}: {:?}",
+                file.problems
+            );
         }
     }
 }

@@ -1,4 +1,5 @@
-//! The query languages of rules. A new language implements [`Expression`], and gets a row in [`LANGUAGES`].
+//! The query languages of rules. A new language implements [`Expression`], and gets a row in
+//! [`LANGUAGES`].
 
 use std::sync::Arc;
 
@@ -14,25 +15,40 @@ use crate::data::{Rows, Source};
 type Parse = fn(&str, &GroupSpec) -> Result<Box<dyn Expression>, String>;
 
 pub(crate) const LOGQL: &str = "logql";
-const LANGUAGES: [(&str, Parse); 4] = [("promql", promql), (LOGQL, logql), ("sql", sql), ("traceql", traceql)];
+const LANGUAGES: [(&str, Parse); 4] = [
+    ("promql", promql),
+    (LOGQL, logql),
+    ("sql", sql),
+    ("traceql", traceql),
+];
 
 /// The parsed `expr` of a rule.
 #[async_trait]
 pub(crate) trait Expression: Send + Sync {
-    /// Returns the samples at a time in Unix milliseconds, and whether some data could not be reached.
-    async fn evaluate(&self, source: &dyn Source, time: i64) -> Result<(Vec<Sample>, bool), String>;
+    /// Returns the samples at a time in Unix milliseconds, and whether some data could not be
+    /// reached.
+    async fn evaluate(&self, source: &dyn Source, time: i64)
+    -> Result<(Vec<Sample>, bool), String>;
 }
 
 /// Parses an expression in the language of its group.
 pub(crate) fn parse(text: &str, group: &GroupSpec) -> Result<Box<dyn Expression>, String> {
     let name = group.language.as_deref().unwrap_or("promql");
-    let Some((_, parse)) = LANGUAGES.iter().find(|(known, _)| name.eq_ignore_ascii_case(known)) else {
-        return Err(format!("`language` is {name:?}: write one of {}", LANGUAGES.map(|(name, _)| name).join(", ")));
+    let Some((_, parse)) = LANGUAGES
+        .iter()
+        .find(|(known, _)| name.eq_ignore_ascii_case(known))
+    else {
+        return Err(format!(
+            "`language` is {name:?}: write one of {}",
+            LANGUAGES.map(|(name, _)| name).join(", ")
+        ));
     };
-    parse(text, group).map_err(|error| match group.language.is_none() && sql(text, group).is_ok() {
-        true => "`expr` is SQL: add `language: sql` to the group".into(),
-        false => format!("`expr`: {error}"),
-    })
+    parse(text, group).map_err(
+        |error| match group.language.is_none() && sql(text, group).is_ok() {
+            true => "`expr` is SQL: add `language: sql` to the group".into(),
+            false => format!("`expr`: {error}"),
+        },
+    )
 }
 
 struct PromQl {
@@ -43,17 +59,32 @@ struct PromQl {
 
 fn promql(text: &str, _: &GroupSpec) -> Result<Box<dyn Expression>, String> {
     let query = Query::parse(text).map_err(|error| error.to_string())?;
-    let of_absence = text.split(|c: char| !c.is_alphanumeric()).any(|word| matches!(word, "absent" | "unless"));
+    let of_absence = text
+        .split(|c: char| !c.is_alphanumeric())
+        .any(|word| matches!(word, "absent" | "unless"));
     match query.value_type() {
-        Type::Vector | Type::Scalar => Ok(Box::new(PromQl { query: Arc::new(query), of_absence })),
-        _ => Err("it must give an instant vector or a number: put a range into a function such as rate".into()),
+        Type::Vector | Type::Scalar => Ok(Box::new(PromQl {
+            query: Arc::new(query),
+            of_absence,
+        })),
+        _ => Err(
+            "it must give an instant vector or a number: put a range into a function such as rate"
+                .into(),
+        ),
     }
 }
 
 #[async_trait]
 impl Expression for PromQl {
-    async fn evaluate(&self, source: &dyn Source, time: i64) -> Result<(Vec<Sample>, bool), String> {
-        samples(source.promql(&self.query, Params::instant(time)).await?, self.of_absence)
+    async fn evaluate(
+        &self,
+        source: &dyn Source,
+        time: i64,
+    ) -> Result<(Vec<Sample>, bool), String> {
+        samples(
+            source.promql(&self.query, Params::instant(time)).await?,
+            self.of_absence,
+        )
     }
 }
 
@@ -61,21 +92,33 @@ fn logql(text: &str, _: &GroupSpec) -> Result<Box<dyn Expression>, String> {
     if bonghwa_logql::Selector::parse(text).is_ok() {
         return Err("it must give numbers: put it into count_over_time(... [5m])".into());
     }
-    Ok(Box::new(Arc::new(Metric::parse(text).map_err(|error| error.to_string())?)))
+    Ok(Box::new(Arc::new(
+        Metric::parse(text).map_err(|error| error.to_string())?,
+    )))
 }
 
 #[async_trait]
 impl Expression for Arc<Metric> {
-    async fn evaluate(&self, source: &dyn Source, time: i64) -> Result<(Vec<Sample>, bool), String> {
-        samples(source.logql(self, Params::instant(time)).await?, self.tests_absence())
+    async fn evaluate(
+        &self,
+        source: &dyn Source,
+        time: i64,
+    ) -> Result<(Vec<Sample>, bool), String> {
+        samples(
+            source.logql(self, Params::instant(time)).await?,
+            self.tests_absence(),
+        )
     }
 }
 
-/// Returns whether the expressions of a group are LogQL: either one is valid only there, or none names a metric.
+/// Returns whether the expressions of a group are LogQL: either one is valid only there, or none
+/// names a metric.
 pub(super) fn are_logql(texts: &[&str]) -> bool {
     let is_valid = |text: &&str| !text.contains("__name__") && Metric::parse(text).is_ok();
     let mut with_selector = texts.iter().filter(|text| text.contains('{'));
-    with_selector.clone().any(|text| bonghwa_logql::Query::parse(text).is_ok() && Query::parse(text).is_err())
+    with_selector
+        .clone()
+        .any(|text| bonghwa_logql::Query::parse(text).is_ok() && Query::parse(text).is_err())
         || with_selector.next().is_some() && texts.iter().all(is_valid)
 }
 
@@ -89,15 +132,26 @@ fn traceql(text: &str, _: &GroupSpec) -> Result<Box<dyn Expression>, String> {
 
 #[async_trait]
 impl Expression for Arc<bonghwa_traceql::Query> {
-    async fn evaluate(&self, source: &dyn Source, time: i64) -> Result<(Vec<Sample>, bool), String> {
-        let (mut samples, partial) = samples(source.traceql(self, Params::instant(time)).await?, false)?;
+    async fn evaluate(
+        &self,
+        source: &dyn Source,
+        time: i64,
+    ) -> Result<(Vec<Sample>, bool), String> {
+        let (mut samples, partial) =
+            samples(source.traceql(self, Params::instant(time)).await?, false)?;
         // A count of zero may only mean that the spans could not be reached.
         samples.retain(|sample| !partial || sample.point != Point::Float(0.0));
         for Sample { labels, .. } in &mut samples {
-            // Templates cannot name a label with dots, so `resource.service.name` becomes `resource_service_name`.
-            let name = |field: &str| field.trim_start_matches('.').replace(|c: char| !c.is_alphanumeric(), "_");
+            // Templates cannot name a label with dots, so `resource.service.name` becomes
+            // `resource_service_name`.
+            let name = |field: &str| {
+                field
+                    .trim_start_matches('.')
+                    .replace(|c: char| !c.is_alphanumeric(), "_")
+            };
             *labels = Labels::new(
-                bonghwa_traceql::typed_labels(labels).map(|(field, value)| (name(field), value.to_string())),
+                bonghwa_traceql::typed_labels(labels)
+                    .map(|(field, value)| (name(field), value.to_string())),
             );
         }
         Ok((samples, partial))
@@ -109,20 +163,26 @@ fn samples(result: (Value, bool), of_absence: bool) -> Result<(Vec<Sample>, bool
     match result {
         (_, true) if of_absence => Ok((Vec::new(), true)),
         (Value::Vector(samples), partial) => Ok((samples, partial)),
-        (Value::Scalar(value), partial) => {
-            Ok((vec![Sample { labels: Labels::empty(), point: Point::Float(value) }], partial))
-        }
+        (Value::Scalar(value), partial) => Ok((
+            vec![Sample {
+                labels: Labels::empty(),
+                point: Point::Float(value),
+            }],
+            partial,
+        )),
         _ => Err("the result is no instant vector".into()),
     }
 }
 
-/// A rule expression in SQL. Each result row becomes a sample. Its value is the column `value`, or else the last column
-/// of numbers, or else 1. All other columns are labels.
+/// A rule expression in SQL. Each result row becomes a sample. Its value is the column `value`, or
+/// else the last column of numbers, or else 1. All other columns are labels.
 struct Sql(String);
 
 fn sql(text: &str, group: &GroupSpec) -> Result<Box<dyn Expression>, String> {
     if group.query_offset.is_some_and(|offset| !offset.0.is_zero()) {
-        return Err("`query_offset` does not move SQL's now(): subtract the offset in the query".into());
+        return Err(
+            "`query_offset` does not move SQL's now(): subtract the offset in the query".into(),
+        );
     }
     bonghwa_query::check_sql(text).map_err(|error| error.to_string())?;
     Ok(Box::new(Sql(text.into())))
@@ -131,13 +191,29 @@ fn sql(text: &str, group: &GroupSpec) -> Result<Box<dyn Expression>, String> {
 #[async_trait]
 impl Expression for Sql {
     async fn evaluate(&self, source: &dyn Source, _: i64) -> Result<(Vec<Sample>, bool), String> {
-        let Rows { columns, rows, partial } = source.sql(&self.0).await?;
-        let numbers = columns.iter().enumerate().filter(|(_, (name, is_number))| *is_number || name == "value");
-        let value = numbers.max_by_key(|(_, (name, _))| name == "value").map(|(at, _)| at);
+        let Rows {
+            columns,
+            rows,
+            partial,
+        } = source.sql(&self.0).await?;
+        let numbers = columns
+            .iter()
+            .enumerate()
+            .filter(|(_, (name, is_number))| *is_number || name == "value");
+        let value = numbers
+            .max_by_key(|(_, (name, _))| name == "value")
+            .map(|(at, _)| at);
         let sample = |row: Vec<String>| {
-            let labels = columns.iter().zip(&row).enumerate().filter(|(at, _)| Some(*at) != value);
+            let labels = columns
+                .iter()
+                .zip(&row)
+                .enumerate()
+                .filter(|(at, _)| Some(*at) != value);
             let point = Point::Float(value.map_or(1.0, |at| row[at].parse().unwrap_or(f64::NAN)));
-            Sample { labels: Labels::new(labels.map(|(_, ((name, _), cell))| (name, cell))), point }
+            Sample {
+                labels: Labels::new(labels.map(|(_, ((name, _), cell))| (name, cell))),
+                point,
+            }
         };
         Ok((rows.into_iter().map(sample).collect(), partial))
     }

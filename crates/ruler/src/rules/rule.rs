@@ -13,7 +13,8 @@ use super::spec::{GroupSpec, NoData, RuleSpec};
 use crate::active::{Active, Found, Timing};
 use crate::data::Source;
 
-/// The maximum number of alerts per rule. Their number and text size are limited because meta stores them all.
+/// The maximum number of alerts per rule. Their number and text size are limited because meta
+/// stores them all.
 const MAX_ALERTS: usize = 20_000;
 const MAX_ALERT_BYTES: usize = 8 << 20;
 const MAX_TEXT: usize = 16_384;
@@ -21,8 +22,7 @@ const MAX_TEXT: usize = 16_384;
 const MAX_QUERIES: usize = 1000;
 
 /// The variables that Prometheus gives each template.
-const VARIABLES: &str =
-    "{{$value := .Value}}{{$labels := .Labels}}{{$externalURL := .ExternalURL}}{{$externalLabels := .ExternalLabels}}";
+const VARIABLES: &str = "{{$value := .Value}}{{$labels := .Labels}}{{$externalURL := .ExternalURL}}{{$externalLabels := .ExternalLabels}}";
 
 /// A rule with its state.
 pub(crate) struct Rule {
@@ -35,7 +35,8 @@ pub(crate) struct Rule {
     templates: BTreeMap<String, Template>,
     limit: usize,
     query_offset: i64,
-    /// The series that the last evaluation wrote. Those missing from the next result are marked as stale.
+    /// The series that the last evaluation wrote. Those missing from the next result are marked as
+    /// stale.
     written: HashSet<promql::Labels>,
 }
 
@@ -64,23 +65,45 @@ impl Rule {
         if spec.alert.is_empty() == spec.record.is_empty() {
             return Err("give it either `alert` or `record`".into());
         }
-        if spec.alert.is_empty() && (spec.r#for.or(spec.keep_firing_for).is_some() || !spec.annotations.is_empty()) {
+        if spec.alert.is_empty()
+            && (spec.r#for.or(spec.keep_firing_for).is_some() || !spec.annotations.is_empty())
+        {
             return Err("`for`, `keep_firing_for` and `annotations` are only for alerting rules: remove them".into());
         }
-        let spec =
-            RuleSpec { labels: group.labels.clone().into_iter().chain(spec.labels.clone()).collect(), ..spec.clone() };
+        let spec = RuleSpec {
+            labels: group
+                .labels
+                .clone()
+                .into_iter()
+                .chain(spec.labels.clone())
+                .collect(),
+            ..spec.clone()
+        };
         let mut templates = BTreeMap::new();
         for (section, texts) in [("labels", &spec.labels), ("annotations", &spec.annotations)] {
-            for (name, Text(text)) in texts.iter().filter(|(_, text)| spec.record.is_empty() && text.0.contains("{{")) {
+            for (name, Text(text)) in texts
+                .iter()
+                .filter(|(_, text)| spec.record.is_empty() && text.0.contains("{{"))
+            {
                 let template = Template::parse(&format!("{VARIABLES}{text}"));
-                templates.insert(text.clone(), template.map_err(|error| format!("`{section}.{name}`: {error}"))?);
+                templates.insert(
+                    text.clone(),
+                    template.map_err(|error| format!("`{section}.{name}`: {error}"))?,
+                );
             }
         }
-        let limit = group.limit.filter(|limit| *limit > 0).map_or(usize::MAX, |limit| limit as usize);
+        let limit = group
+            .limit
+            .filter(|limit| *limit > 0)
+            .map_or(usize::MAX, |limit| limit as usize);
         Ok(Rule {
             id,
             expression: language::parse(&spec.expr, group)?,
-            limit: if spec.record.is_empty() { limit.min(MAX_ALERTS) } else { limit },
+            limit: if spec.record.is_empty() {
+                limit.min(MAX_ALERTS)
+            } else {
+                limit
+            },
             query_offset: group.query_offset.map_or(0, Span::millis),
             spec,
             templates,
@@ -91,7 +114,10 @@ impl Rule {
 
     /// Evaluates the rule. After an error its alerts stay as they were.
     pub async fn evaluate(&mut self, at: &Evaluation<'_>) -> Result<Outcome, String> {
-        let mut outcome = Outcome { time: at.time - self.query_offset, ..Outcome::default() };
+        let mut outcome = Outcome {
+            time: at.time - self.query_offset,
+            ..Outcome::default()
+        };
         let (mut samples, partial) = self.expression.evaluate(at.source, outcome.time).await?;
         if samples.len() > self.limit {
             return Err(format!(
@@ -100,34 +126,58 @@ impl Rule {
                 self.limit
             ));
         }
-        outcome.problem = partial.then(|| "some ingesters cannot be reached, so data is missing: see /ring".into());
+        outcome.problem = partial
+            .then(|| "some ingesters cannot be reached, so data is missing: see /ring".into());
         if self.spec.record.is_empty() {
             let keeps = partial || samples.is_empty() && self.spec.no_data == NoData::Keep;
             if samples.is_empty() && !partial && self.spec.no_data == NoData::Alert {
-                samples.push(Sample { labels: promql::Labels::empty(), point: Point::Float(f64::NAN) });
+                samples.push(Sample {
+                    labels: promql::Labels::empty(),
+                    point: Point::Float(f64::NAN),
+                });
             }
             let found = self.alerts(&samples, at, &mut outcome.problem).await?;
-            let [hold, keep_firing] =
-                [self.spec.r#for, self.spec.keep_firing_for].map(|span| span.map_or(0, Span::millis));
-            outcome.alerts = self.active.update(found, keeps, Timing { hold, keep_firing }, at.time);
+            let [hold, keep_firing] = [self.spec.r#for, self.spec.keep_firing_for]
+                .map(|span| span.map_or(0, Span::millis));
+            outcome.alerts =
+                self.active
+                    .update(found, keeps, Timing { hold, keep_firing }, at.time);
             outcome.samples = self.active.iter().flat_map(alert_series).collect();
         } else if partial {
-            // Record nothing from partial data, because the wrong value would be stored permanently.
+            // Record nothing from partial data, because the wrong value would be stored
+            // permanently.
             return Ok(outcome);
         } else {
             outcome.samples = self.recorded(samples)?;
         }
-        let before = std::mem::replace(&mut self.written, outcome.samples.iter().map(|s| s.labels.clone()).collect());
-        let ended = before.into_iter().filter(|labels| !self.written.contains(labels));
-        outcome.samples.extend(ended.map(|labels| Sample { labels, point: Point::Float(f64::from_bits(STALE_BITS)) }));
+        let before = std::mem::replace(
+            &mut self.written,
+            outcome.samples.iter().map(|s| s.labels.clone()).collect(),
+        );
+        let ended = before
+            .into_iter()
+            .filter(|labels| !self.written.contains(labels));
+        outcome.samples.extend(ended.map(|labels| Sample {
+            labels,
+            point: Point::Float(f64::from_bits(STALE_BITS)),
+        }));
         Ok(outcome)
     }
 
     fn recorded(&self, mut samples: Vec<Sample>) -> Result<Vec<Sample>, String> {
         let mut seen = HashSet::new();
         for Sample { labels, .. } in &mut samples {
-            let own = self.spec.labels.iter().map(|(name, value)| (name.as_str(), value.0.as_str()));
-            *labels = promql::Labels::new(labels.iter().chain(own).chain([(METRIC_NAME, self.spec.name())]));
+            let own = self
+                .spec
+                .labels
+                .iter()
+                .map(|(name, value)| (name.as_str(), value.0.as_str()));
+            *labels = promql::Labels::new(
+                labels
+                    .iter()
+                    .chain(own)
+                    .chain([(METRIC_NAME, self.spec.name())]),
+            );
             if !seen.insert(labels.clone()) {
                 return Err(twice(labels));
             }
@@ -141,29 +191,51 @@ impl Rule {
         at: &Evaluation<'_>,
         problem: &mut Option<String>,
     ) -> Result<Found, String> {
-        let context = Context { external_url: at.external_url.into(), now: at.time, ..Context::default() };
-        let mut expander = Expander { rule: self, at, context, failed: BTreeMap::new() };
+        let context = Context {
+            external_url: at.external_url.into(),
+            now: at.time,
+            ..Context::default()
+        };
+        let mut expander = Expander {
+            rule: self,
+            at,
+            context,
+            failed: BTreeMap::new(),
+        };
         let (mut found, mut bytes) = (Found::new(), 0);
         for sample in samples {
             let data = template_data(sample, at);
-            let mut labels: Labels = sample.labels.iter().map(|(name, value)| (name.into(), value.into())).collect();
+            let mut labels: Labels = sample
+                .labels
+                .iter()
+                .map(|(name, value)| (name.into(), value.into()))
+                .collect();
             labels.extend(expander.expand(&self.spec.labels, &data).await);
             labels.insert("alertname".into(), self.spec.alert.clone());
             labels.retain(|name, value| name != METRIC_NAME && !value.is_empty());
             let annotations = expander.expand(&self.spec.annotations, &data).await;
-            bytes += labels.iter().chain(&annotations).map(|(name, value)| name.len() + value.len()).sum::<usize>();
+            bytes += labels
+                .iter()
+                .chain(&annotations)
+                .map(|(name, value)| name.len() + value.len())
+                .sum::<usize>();
             if bytes > MAX_ALERT_BYTES {
                 return Err(format!(
                     "its alerts have more than {} MiB of text: narrow or aggregate it",
                     MAX_ALERT_BYTES >> 20
                 ));
             }
-            if found.insert(labels, (promql::number::format(value(sample)), annotations)).is_some() {
+            if found
+                .insert(labels, (promql::number::format(value(sample)), annotations))
+                .is_some()
+            {
                 return Err(twice(&sample.labels));
             }
             tokio::task::coop::consume_budget().await;
         }
-        *problem = problem.take().or(expander.failed.into_values().next().map(|(_, error)| error));
+        *problem = problem
+            .take()
+            .or(expander.failed.into_values().next().map(|(_, error)| error));
         Ok(found)
     }
 }
@@ -178,20 +250,22 @@ struct Expander<'a> {
 }
 
 impl<'a> Expander<'a> {
-    /// After this many failures, a template is skipped for the rest of the evaluation. Each failing run may be as
-    /// expensive as the template limits allow.
+    /// After this many failures, a template is skipped for the rest of the evaluation. Each failing
+    /// run may be as expensive as the template limits allow.
     const MAX_FAILURES: usize = 5;
 
-    /// Renders templates. A failed template is replaced by its error message, so that the alert still fires.
+    /// Renders templates. A failed template is replaced by its error message, so that the alert
+    /// still fires.
     async fn expand(&mut self, texts: &'a BTreeMap<String, Text>, data: &Value) -> Labels {
         let mut expanded = Labels::new();
         for (name, Text(text)) in texts {
             let rendered = match (self.rule.templates.get(text), self.failed.get(&**text)) {
                 (None, _) => Ok(text.clone()),
                 (_, Some((Self::MAX_FAILURES.., error))) => Err(error.clone()),
-                (Some(template), _) => {
-                    self.render(template, data).await.map_err(|e| format!("the template `{name}` failed: {e}"))
-                }
+                (Some(template), _) => self
+                    .render(template, data)
+                    .await
+                    .map_err(|e| format!("the template `{name}` failed: {e}")),
             };
             let rendered = rendered.unwrap_or_else(|error| {
                 self.failed.entry(text).or_insert((0, error.clone())).0 += 1;
@@ -205,12 +279,20 @@ impl<'a> Expander<'a> {
     async fn render(&mut self, template: &Template, data: &Value) -> Result<String, String> {
         loop {
             let query = match template.render(data, &self.context) {
-                Err(gotemplate::Error::Query(query)) if self.context.answers.len() < MAX_QUERIES => query,
+                Err(gotemplate::Error::Query(query))
+                    if self.context.answers.len() < MAX_QUERIES =>
+                {
+                    query
+                }
                 rendered => return rendered.map_err(|error| error.to_string()),
             };
-            let (samples, _) =
-                language::parse(&query, &GroupSpec::default())?.evaluate(self.at.source, self.at.time).await?;
-            let samples = samples.iter().map(|sample| template_data(sample, self.at)).collect();
+            let (samples, _) = language::parse(&query, &GroupSpec::default())?
+                .evaluate(self.at.source, self.at.time)
+                .await?;
+            let samples = samples
+                .iter()
+                .map(|sample| template_data(sample, self.at))
+                .collect();
             Arc::make_mut(&mut self.context.answers).insert(query, Value::List(samples));
         }
     }
@@ -218,7 +300,15 @@ impl<'a> Expander<'a> {
 
 fn template_data(sample: &Sample, at: &Evaluation<'_>) -> Value {
     object([
-        ("Labels", object(sample.labels.iter().map(|(name, value)| (name, text(value))))),
+        (
+            "Labels",
+            object(
+                sample
+                    .labels
+                    .iter()
+                    .map(|(name, value)| (name, text(value))),
+            ),
+        ),
         ("Value", Value::Float(value(sample))),
         ("ExternalLabels", gotemplate::labels(at.external_labels)),
         ("ExternalURL", text(at.external_url)),
@@ -234,14 +324,30 @@ fn value(sample: &Sample) -> f64 {
 
 /// Returns the samples of `ALERTS` and `ALERTS_FOR_STATE`.
 fn alert_series(alert: &Alert) -> [Sample; 2] {
-    let state = if alert.fired_at.is_some() { "firing" } else { "pending" };
-    [("ALERTS", state, 1.0), ("ALERTS_FOR_STATE", "", (alert.active_at / 1000) as f64)].map(|(name, state, value)| {
-        let labels =
-            promql::Labels::new(&alert.labels).builder().set(METRIC_NAME, name).set("alertstate", state).build();
-        Sample { labels, point: Point::Float(value) }
+    let state = if alert.fired_at.is_some() {
+        "firing"
+    } else {
+        "pending"
+    };
+    [
+        ("ALERTS", state, 1.0),
+        ("ALERTS_FOR_STATE", "", (alert.active_at / 1000) as f64),
+    ]
+    .map(|(name, state, value)| {
+        let labels = promql::Labels::new(&alert.labels)
+            .builder()
+            .set(METRIC_NAME, name)
+            .set("alertstate", state)
+            .build();
+        Sample {
+            labels,
+            point: Point::Float(value),
+        }
     })
 }
 
 fn twice(labels: &promql::Labels) -> String {
-    format!("two results get the same labels, one of them {labels}: aggregate them, or keep a label that differs")
+    format!(
+        "two results get the same labels, one of them {labels}: aggregate them, or keep a label that differs"
+    )
 }

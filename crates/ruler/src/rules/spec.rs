@@ -41,7 +41,10 @@ impl PublishedGroup {
             Provenance::Api => "api",
             Provenance::LokiApi => "loki",
         };
-        format!("{tenant}/{}", hashed(&[origin, &self.namespace, &self.spec.name]))
+        format!(
+            "{tenant}/{}",
+            hashed(&[origin, &self.namespace, &self.spec.name])
+        )
     }
 }
 
@@ -100,24 +103,42 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 
 impl RuleSpec {
     pub fn name(&self) -> &str {
-        if self.alert.is_empty() { &self.record } else { &self.alert }
+        if self.alert.is_empty() {
+            &self.record
+        } else {
+            &self.alert
+        }
     }
 }
 
 impl GroupSpec {
     /// Reads a group. An invalid rule is left out, and a message about it is added to `problems`.
-    pub fn read(mut value: Value, from: Provenance, problems: &mut Vec<String>) -> Result<Self, String> {
+    pub fn read(
+        mut value: Value,
+        from: Provenance,
+        problems: &mut Vec<String>,
+    ) -> Result<Self, String> {
         let name = value["name"].as_str().unwrap_or_default().to_owned();
         let in_group = |error| format!("group {name:?}: {error}");
-        let rules = value.get_mut("rules").and_then(Value::as_sequence_mut).map(std::mem::take).unwrap_or_default();
+        let rules = value
+            .get_mut("rules")
+            .and_then(Value::as_sequence_mut)
+            .map(std::mem::take)
+            .unwrap_or_default();
         let mut group = read(value, "").and_then(Self::checked).map_err(in_group)?;
         let texts = Vec::from_iter(rules.iter().filter_map(|rule| rule["expr"].as_str()));
         if from == Provenance::LokiApi || from == Provenance::File && are_logql(&texts) {
             group.language.get_or_insert_with(|| LOGQL.into());
         }
         for (number, rule) in (1..).zip(rules) {
-            let name = rule["alert"].as_str().or(rule["record"].as_str()).unwrap_or_default().to_owned();
-            match read(rule, "").and_then(|rule| Rule::new(String::new(), &rule, &group).map(|_| rule)) {
+            let name = rule["alert"]
+                .as_str()
+                .or(rule["record"].as_str())
+                .unwrap_or_default()
+                .to_owned();
+            match read(rule, "")
+                .and_then(|rule| Rule::new(String::new(), &rule, &group).map(|_| rule))
+            {
                 Ok(rule) => group.rules.push(rule),
                 Err(error) => problems.push(in_group(format!("rule {number}, {name:?}: {error}"))),
             }
@@ -126,7 +147,9 @@ impl GroupSpec {
     }
 
     pub fn is_logql(&self) -> bool {
-        self.language.as_ref().is_some_and(|name| name.eq_ignore_ascii_case(LOGQL))
+        self.language
+            .as_ref()
+            .is_some_and(|name| name.eq_ignore_ascii_case(LOGQL))
     }
 
     fn checked(mut self) -> Result<Self, String> {
@@ -134,28 +157,49 @@ impl GroupSpec {
         if self.name.is_empty() {
             return Err("`name` is missing: give the group one".into());
         }
-        if self.interval.is_some_and(|interval| interval.millis() < 1000) {
+        if self
+            .interval
+            .is_some_and(|interval| interval.millis() < 1000)
+        {
             return Err("`interval` is too short: give 1s or more".into());
         }
-        match self.source_tenants.iter().find(|name| TenantId::new(name).is_err()) {
-            Some(name) => Err(format!("`source_tenants` has {name:?}: write one tenant's name in each item")),
+        match self
+            .source_tenants
+            .iter()
+            .find(|name| TenantId::new(name).is_err())
+        {
+            Some(name) => Err(format!(
+                "`source_tenants` has {name:?}: write one tenant's name in each item"
+            )),
             None => Ok(self),
         }
     }
 
-    /// Returns an id for each rule. As in Prometheus, a rule keeps its alerts for as long as it keeps its name and
-    /// labels.
+    /// Returns an id for each rule. As in Prometheus, a rule keeps its alerts for as long as it
+    /// keeps its name and labels.
     pub fn rule_ids(&self) -> Vec<String> {
         let mut seen: HashMap<String, usize> = HashMap::new();
         let id = |rule: &RuleSpec| {
-            let labels = rule.labels.iter().flat_map(|(name, value)| [name.as_str(), &value.0]);
+            let labels = rule
+                .labels
+                .iter()
+                .flat_map(|(name, value)| [name.as_str(), &value.0]);
             let hash = hashed(&Vec::from_iter(labels.chain([rule.name()])));
-            format!("{hash}-{}", seen.entry(hash.clone()).and_modify(|count| *count += 1).or_default())
+            format!(
+                "{hash}-{}",
+                seen.entry(hash.clone())
+                    .and_modify(|count| *count += 1)
+                    .or_default()
+            )
         };
         self.rules.iter().map(id).collect()
     }
 
     pub fn compile(&self) -> Result<Vec<Rule>, String> {
-        self.rule_ids().into_iter().zip(&self.rules).map(|(id, rule)| Rule::new(id, rule, self)).collect()
+        self.rule_ids()
+            .into_iter()
+            .zip(&self.rules)
+            .map(|(id, rule)| Rule::new(id, rule, self))
+            .collect()
     }
 }

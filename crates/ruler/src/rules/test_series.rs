@@ -17,17 +17,35 @@ pub(super) struct TestSeries {
 
 impl TestSeries {
     fn evaluate(&self, query: &Query, params: Params) -> Result<Value, bonghwa_timeseries::Error> {
-        let evaluation = Evaluation::new(query, Params { subquery_step_ms: self.step, ..params })?;
+        let evaluation = Evaluation::new(
+            query,
+            Params {
+                subquery_step_ms: self.step,
+                ..params
+            },
+        )?;
         let mut folds = Vec::new();
         for (at, selection) in evaluation.selections().iter().enumerate() {
-            let Some(mut fold) = evaluation.fold(at).filter(|_| selection.min_ms <= selection.max_ms) else { continue };
-            let selected = |labels: &Labels| selection.matchers.iter().all(|m| m.matches(labels.get(&m.name)));
+            let Some(mut fold) = evaluation
+                .fold(at)
+                .filter(|_| selection.min_ms <= selection.max_ms)
+            else {
+                continue;
+            };
+            let selected = |labels: &Labels| {
+                selection
+                    .matchers
+                    .iter()
+                    .all(|m| m.matches(labels.get(&m.name)))
+            };
             for (labels, samples) in self.samples.iter().filter(|(labels, _)| selected(labels)) {
                 let (mut floats, mut histograms) = ((vec![], vec![]), (vec![], vec![]));
                 for (time, point) in samples.range(selection.min_ms..=selection.max_ms) {
                     match point {
                         Point::Float(value) => floats.extend([(*time, *value)]),
-                        Point::Histogram(histogram) => histograms.extend([(*time, histogram.clone())]),
+                        Point::Histogram(histogram) => {
+                            histograms.extend([(*time, histogram.clone())])
+                        }
                     }
                 }
                 let (histogram_timestamps, histograms) = &histograms;
@@ -46,14 +64,26 @@ impl TestSeries {
 #[async_trait]
 impl Source for TestSeries {
     async fn promql(&self, query: &Arc<Query>, params: Params) -> Result<(Value, bool), String> {
-        Ok((self.evaluate(query, params).map_err(|error| error.to_string())?, false))
+        Ok((
+            self.evaluate(query, params)
+                .map_err(|error| error.to_string())?,
+            false,
+        ))
     }
 
-    async fn logql(&self, _: &Arc<bonghwa_logql::Metric>, _: Params) -> Result<(Value, bool), String> {
+    async fn logql(
+        &self,
+        _: &Arc<bonghwa_logql::Metric>,
+        _: Params,
+    ) -> Result<(Value, bool), String> {
         Err("a unit test has no logs: keep LogQL rules in a file of their own".into())
     }
 
-    async fn traceql(&self, _: &Arc<bonghwa_traceql::Query>, _: Params) -> Result<(Value, bool), String> {
+    async fn traceql(
+        &self,
+        _: &Arc<bonghwa_traceql::Query>,
+        _: Params,
+    ) -> Result<(Value, bool), String> {
         Err("a unit test has no spans: keep TraceQL rules in a file of their own".into())
     }
 

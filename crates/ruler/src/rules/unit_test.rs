@@ -83,36 +83,67 @@ pub async fn unit_test(path: &Path) -> Result<Vec<String>, String> {
     let file: File = read(yaml(&file::read(path)?)?, "")?;
     let mut groups = Vec::new();
     for pattern in &file.rule_files {
-        let paths: Vec<_> =
-            glob::glob(&path.with_file_name(pattern).to_string_lossy()).into_iter().flatten().flatten().collect();
+        let paths: Vec<_> = glob::glob(&path.with_file_name(pattern).to_string_lossy())
+            .into_iter()
+            .flatten()
+            .flatten()
+            .collect();
         if paths.is_empty() {
-            return Err(format!("`rule_files` has {pattern:?}, which matches no file: name it relative to the test"));
+            return Err(format!(
+                "`rule_files` has {pattern:?}, which matches no file: name it relative to the test"
+            ));
         }
         for path in paths {
             let rules = RuleFile::load(&path);
-            rules.problems.first().map_or(Ok(()), |problem| Err(format!("{}: {problem}", path.display())))?;
+            rules.problems.first().map_or(Ok(()), |problem| {
+                Err(format!("{}: {problem}", path.display()))
+            })?;
             groups.extend(rules.groups);
         }
     }
-    groups.sort_by_key(|group| file.group_eval_order.iter().position(|name| *name == group.name));
+    groups.sort_by_key(|group| {
+        file.group_eval_order
+            .iter()
+            .position(|name| *name == group.name)
+    });
     let mut failures = Vec::new();
     for (number, test) in (1..).zip(&file.tests) {
-        let name = test.name.clone().unwrap_or_else(|| format!("test {number}"));
-        let failed = test.run(&file, &groups).await.unwrap_or_else(|error| vec![error]);
-        failures.extend(failed.into_iter().map(|failure| format!("{name}: {failure}")));
+        let name = test
+            .name
+            .clone()
+            .unwrap_or_else(|| format!("test {number}"));
+        let failed = test
+            .run(&file, &groups)
+            .await
+            .unwrap_or_else(|error| vec![error]);
+        failures.extend(
+            failed
+                .into_iter()
+                .map(|failure| format!("{name}: {failure}")),
+        );
     }
     Ok(failures)
 }
 
 impl Test {
     async fn run(&self, file: &File, groups: &[GroupSpec]) -> Result<Vec<String>, String> {
-        let step = file.evaluation_interval.map(Span::millis).filter(|step| *step > 0).unwrap_or(MINUTE);
+        let step = file
+            .evaluation_interval
+            .map(Span::millis)
+            .filter(|step| *step > 0)
+            .unwrap_or(MINUTE);
         let start = self.start()?;
         let mut series = self.series(start, step)?;
-        let rules = groups.iter().map(GroupSpec::compile).collect::<Result<Vec<_>, _>>()?;
+        let rules = groups
+            .iter()
+            .map(GroupSpec::compile)
+            .collect::<Result<Vec<_>, _>>()?;
         let mut rules: Vec<Rule> = rules.into_iter().flatten().collect();
-        let times =
-            self.alert_rule_test.iter().map(|c| c.eval_time).chain(self.promql_expr_test.iter().map(|c| c.eval_time));
+        let times = self
+            .alert_rule_test
+            .iter()
+            .map(|c| c.eval_time)
+            .chain(self.promql_expr_test.iter().map(|c| c.eval_time));
         let mut failures = Vec::new();
         for time in (0..=times.map(millis).max().unwrap_or(0)).step_by(step as usize) {
             for rule in &mut rules {
@@ -122,13 +153,22 @@ impl Test {
                     external_labels: &self.external_labels,
                     external_url: &self.external_url,
                 };
-                let outcome =
-                    rule.evaluate(&at).await.map_err(|error| format!("rule {}: {error}", rule.spec.name()))?;
+                let outcome = rule
+                    .evaluate(&at)
+                    .await
+                    .map_err(|error| format!("rule {}: {error}", rule.spec.name()))?;
                 for (labels, value) in points(outcome.samples) {
-                    series.samples.entry(labels).or_default().insert(outcome.time, value);
+                    series
+                        .samples
+                        .entry(labels)
+                        .or_default()
+                        .insert(outcome.time, value);
                 }
             }
-            let due = self.alert_rule_test.iter().filter(|case| (time..time + step).contains(&millis(case.eval_time)));
+            let due = self
+                .alert_rule_test
+                .iter()
+                .filter(|case| (time..time + step).contains(&millis(case.eval_time)));
             failures.extend(due.filter_map(|case| case.check(&rules)));
         }
         for case in &self.promql_expr_test {
@@ -140,10 +180,21 @@ impl Test {
     /// Returns the time of the first sample, in Unix milliseconds.
     fn start(&self) -> Result<i64, String> {
         let text = self.start_timestamp.as_deref().unwrap_or("0");
-        let seconds =
-            text.parse::<f64>().ok().filter(|seconds| seconds.abs() < 1e11).map(|seconds| (seconds * 1e3) as i64);
-        let time = seconds.or_else(|| Some(chrono::DateTime::parse_from_rfc3339(text).ok()?.timestamp_millis()));
-        time.ok_or_else(|| format!("`start_timestamp` is {text:?}: write Unix seconds, or 2026-01-01T00:00:00Z"))
+        let seconds = text
+            .parse::<f64>()
+            .ok()
+            .filter(|seconds| seconds.abs() < 1e11)
+            .map(|seconds| (seconds * 1e3) as i64);
+        let time = seconds.or_else(|| {
+            Some(
+                chrono::DateTime::parse_from_rfc3339(text)
+                    .ok()?
+                    .timestamp_millis(),
+            )
+        });
+        time.ok_or_else(|| {
+            format!("`start_timestamp` is {text:?}: write Unix seconds, or 2026-01-01T00:00:00Z")
+        })
     }
 
     fn series(&self, start: i64, step: i64) -> Result<TestSeries, String> {
@@ -151,7 +202,9 @@ impl Test {
         for input in &self.input_series {
             let timed = (0i64..)
                 .zip(values(&input.values)?)
-                .filter_map(|(at, value)| Some((at.checked_mul(interval)?.checked_add(start)?, value?.0)));
+                .filter_map(|(at, value)| {
+                    Some((at.checked_mul(interval)?.checked_add(start)?, value?.0))
+                });
             samples.insert(labels(&input.series)?, timed.collect());
         }
         Ok(TestSeries { samples, step })
@@ -160,13 +213,26 @@ impl Test {
 
 impl AlertCase {
     fn check(&self, rules: &[Rule]) -> Option<String> {
-        let active = rules.iter().filter(|rule| rule.spec.alert == self.alertname).flat_map(|rule| rule.active.iter());
-        let mut got: Vec<_> =
-            active.filter(|a| a.fired_at.is_some()).map(|a| (a.labels.clone(), &a.annotations)).collect();
+        let active = rules
+            .iter()
+            .filter(|rule| rule.spec.alert == self.alertname)
+            .flat_map(|rule| rule.active.iter());
+        let mut got: Vec<_> = active
+            .filter(|a| a.fired_at.is_some())
+            .map(|a| (a.labels.clone(), &a.annotations))
+            .collect();
         let named = |labels: &Labels| {
-            labels.clone().into_iter().chain([("alertname".into(), self.alertname.clone())]).collect()
+            labels
+                .clone()
+                .into_iter()
+                .chain([("alertname".into(), self.alertname.clone())])
+                .collect()
         };
-        let mut expected: Vec<_> = self.exp_alerts.iter().map(|a| (named(&a.exp_labels), &a.exp_annotations)).collect();
+        let mut expected: Vec<_> = self
+            .exp_alerts
+            .iter()
+            .map(|a| (named(&a.exp_labels), &a.exp_annotations))
+            .collect();
         got.sort();
         expected.sort();
         (got != expected).then(|| difference(&self.alertname, self.eval_time, &expected, &got))
@@ -174,16 +240,32 @@ impl AlertCase {
 }
 
 impl QueryCase {
-    async fn check(&self, series: &TestSeries, start: i64, fuzzy: bool) -> Result<Option<String>, String> {
+    async fn check(
+        &self,
+        series: &TestSeries,
+        start: i64,
+        fuzzy: bool,
+    ) -> Result<Option<String>, String> {
         let (got, _) = language::parse(&self.expr, &GroupSpec::default())?
             .evaluate(series, start + millis(self.eval_time))
             .await?;
-        let sample =
-            |sample: &ExpectedSample| Ok((labels(sample.labels.as_deref().unwrap_or_default())?, sample.point()?));
-        let (got, expected) =
-            (points(got), self.exp_samples.iter().map(sample).collect::<Result<BTreeMap<_, _>, String>>()?);
+        let sample = |sample: &ExpectedSample| {
+            Ok((
+                labels(sample.labels.as_deref().unwrap_or_default())?,
+                sample.point()?,
+            ))
+        };
+        let (got, expected) = (
+            points(got),
+            self.exp_samples
+                .iter()
+                .map(sample)
+                .collect::<Result<BTreeMap<_, _>, String>>()?,
+        );
         let equal = |pair: (&Point, &Point)| match pair {
-            (Point::Float(a), Point::Float(b)) => a == b || fuzzy && a.to_bits().abs_diff(b.to_bits()) == 1,
+            (Point::Float(a), Point::Float(b)) => {
+                a == b || fuzzy && a.to_bits().abs_diff(b.to_bits()) == 1
+            }
             (Point::Histogram(a), Point::Histogram(b)) => a.to_json() == b.to_json(),
             _ => false,
         };
@@ -195,15 +277,31 @@ impl QueryCase {
 impl ExpectedSample {
     fn point(&self) -> Result<Point, String> {
         if let Some(text) = &self.histogram {
-            return Ok(values(text)?.pop().flatten().ok_or("`histogram` is empty: leave it out")?.0);
+            return Ok(values(text)?
+                .pop()
+                .flatten()
+                .ok_or("`histogram` is empty: leave it out")?
+                .0);
         }
-        let value = self.value.as_deref().unwrap_or("0").to_lowercase().replace(".inf", "inf").replace(".nan", "nan");
-        value.parse().map(Point::Float).map_err(|_| format!("`value` is {value:?}: write a number"))
+        let value = self
+            .value
+            .as_deref()
+            .unwrap_or("0")
+            .to_lowercase()
+            .replace(".inf", "inf")
+            .replace(".nan", "nan");
+        value
+            .parse()
+            .map(Point::Float)
+            .map_err(|_| format!("`value` is {value:?}: write a number"))
     }
 }
 
 fn difference<T: std::fmt::Debug>(what: &str, time: Option<Span>, expected: &T, got: &T) -> String {
-    format!("{what} at {}\n  expected: {expected:?}\n  got:      {got:?}", time.unwrap_or(Span(Default::default())))
+    format!(
+        "{what} at {}\n  expected: {expected:?}\n  got:      {got:?}",
+        time.unwrap_or(Span(Default::default()))
+    )
 }
 
 fn millis(time: Option<Span>) -> i64 {
@@ -211,7 +309,10 @@ fn millis(time: Option<Span>) -> i64 {
 }
 
 fn points(samples: Vec<Sample>) -> BTreeMap<promql::Labels, Point> {
-    samples.into_iter().map(|sample| (sample.labels, sample.point)).collect()
+    samples
+        .into_iter()
+        .map(|sample| (sample.labels, sample.point))
+        .collect()
 }
 
 fn labels(text: &str) -> Result<promql::Labels, String> {
@@ -219,6 +320,7 @@ fn labels(text: &str) -> Result<promql::Labels, String> {
 }
 
 fn values(text: &str) -> Result<Vec<Item>, String> {
-    parse_values(text)
-        .map_err(|error| format!("`values`: {error}: write 1+2x10, _, stale or {{{{count:1 sum:2 buckets:[1]}}}}"))
+    parse_values(text).map_err(|error| {
+        format!("`values`: {error}: write 1+2x10, _, stale or {{{{count:1 sum:2 buckets:[1]}}}}")
+    })
 }

@@ -200,13 +200,21 @@ impl Sections {
             found.push(http(section, &format!("http_sd_configs[{at}]"), dir)?);
         }
         for (at, section) in self.kubernetes.into_iter().enumerate() {
-            found.push(kubernetes(section, &format!("kubernetes_sd_configs[{at}]"), dir)?);
+            found.push(kubernetes(
+                section,
+                &format!("kubernetes_sd_configs[{at}]"),
+                dir,
+            )?);
         }
         Ok(found)
     }
 }
 
-fn section<T: DeserializeOwned>(mut value: Value, path: &str, dir: &Path) -> Result<(T, HttpOptions), String> {
+fn section<T: DeserializeOwned>(
+    mut value: Value,
+    path: &str,
+    dir: &Path,
+) -> Result<(T, HttpOptions), String> {
     let http = HttpOptions::take(&mut value, path, dir)?;
     Ok((read::read_among(value, path, http::KEYS)?, http))
 }
@@ -226,27 +234,42 @@ fn file(value: Value, path: &str, dir: &Path) -> Result<Discovery, String> {
     }
     let mut files = Vec::new();
     for pattern in &section.files {
-        if !["json", "yml", "yaml"].iter().any(|end| pattern.ends_with(&format!(".{end}"))) {
-            return Err(format!("`{path}.files`: {pattern:?} does not end in .json, .yml or .yaml"));
+        if !["json", "yml", "yaml"]
+            .iter()
+            .any(|end| pattern.ends_with(&format!(".{end}")))
+        {
+            return Err(format!(
+                "`{path}.files`: {pattern:?} does not end in .json, .yml or .yaml"
+            ));
         }
         let pattern = dir.join(pattern).to_string_lossy().into_owned();
-        glob::Pattern::new(&pattern).map_err(|error| format!("`{path}.files`: {pattern:?} is no pattern: {error}"))?;
+        glob::Pattern::new(&pattern)
+            .map_err(|error| format!("`{path}.files`: {pattern:?} is no pattern: {error}"))?;
         files.push(pattern);
     }
-    Ok(Discovery::File(FileDiscovery { files, refresh: refresh(section.refresh_interval, 300, path)? }))
+    Ok(Discovery::File(FileDiscovery {
+        files,
+        refresh: refresh(section.refresh_interval, 300, path)?,
+    }))
 }
 
 fn http(value: Value, path: &str, dir: &Path) -> Result<Discovery, String> {
     let (section, http): (HttpSection, _) = section(value, path, dir)?;
     check_url(&section.url).map_err(|message| format!("`{path}.url`: {message}"))?;
     let refresh = refresh(section.refresh_interval, 60, path)?;
-    Ok(Discovery::Http(Box::new(HttpDiscovery { url: section.url, refresh, http })))
+    Ok(Discovery::Http(Box::new(HttpDiscovery {
+        url: section.url,
+        refresh,
+        http,
+    })))
 }
 
 fn check_url(url: &str) -> Result<(), String> {
     match url::Url::parse(url) {
         Ok(parsed) if matches!(parsed.scheme(), "http" | "https") && parsed.has_host() => Ok(()),
-        _ => Err(format!("{url:?} is no URL: write http://HOST/PATH or https://HOST/PATH")),
+        _ => Err(format!(
+            "{url:?} is no URL: write http://HOST/PATH or https://HOST/PATH"
+        )),
     }
 }
 
@@ -276,14 +299,22 @@ fn kubernetes(value: Value, path: &str, dir: &Path) -> Result<Discovery, String>
             return Err(format!("`{path}.selectors`: {message}"));
         }
         if seen.insert(selector.role, ()).is_some() {
-            return Err(format!("`{path}.selectors`: {:?} is there twice", selector.role));
+            return Err(format!(
+                "`{path}.selectors`: {:?} is there twice",
+                selector.role
+            ));
         }
     }
     Ok(Discovery::Kubernetes(Box::new(KubernetesDiscovery {
         role: section.role,
         api_server: section.api_server,
         http,
-        namespaces: section.namespaces.names.into_iter().map(|name| name.0).collect(),
+        namespaces: section
+            .namespaces
+            .names
+            .into_iter()
+            .map(|name| name.0)
+            .collect(),
         own_namespace: section.namespaces.own_namespace,
         selectors: section.selectors,
         attach_node: section.attach_metadata.node,

@@ -29,7 +29,10 @@ fn name(text: &str) -> (Option<&str>, usize) {
         },
         Some(first) if special(first) => (Some(&text[..1]), 1),
         _ => {
-            let end = text.bytes().take_while(|byte| byte.is_ascii_alphanumeric() || *byte == b'_').count();
+            let end = text
+                .bytes()
+                .take_while(|byte| byte.is_ascii_alphanumeric() || *byte == b'_')
+                .count();
             ((end > 0).then(|| &text[..end]), end)
         }
     }

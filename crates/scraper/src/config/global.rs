@@ -62,7 +62,9 @@ impl Global {
         let section: GlobalSection = read::read_among(value, "global", LIMIT_KEYS)?;
         if section.convert_classic_histograms_to_nhcb == Some(true) {
             let message = "classic histograms are stored as they are: leave it out";
-            return Err(format!("`global.convert_classic_histograms_to_nhcb`: {message}"));
+            return Err(format!(
+                "`global.convert_classic_histograms_to_nhcb`: {message}"
+            ));
         }
         let (interval, timeout) = match (section.scrape_interval, section.scrape_timeout) {
             (None, None) => (Duration::from_secs(60), Duration::from_secs(10)),
@@ -86,7 +88,9 @@ impl Global {
         Ok(Global {
             interval,
             timeout,
-            protocols: section.scrape_protocols.filter(|protocols| !protocols.is_empty()),
+            protocols: section
+                .scrape_protocols
+                .filter(|protocols| !protocols.is_empty()),
             native_histograms: section.scrape_native_histograms,
             classic_histograms: section.always_scrape_classic_histograms,
             names: section.metric_name_validation_scheme.unwrap_or_default(),
@@ -104,6 +108,8 @@ fn external_labels(section: BTreeMap<String, Text>) -> Vec<(String, String)> {
         "$" => "$".to_owned(),
         name => std::env::var(name).unwrap_or_default(),
     };
-    let expanded = section.into_iter().map(|(name, value)| (name, expand(&value.0, variable)));
+    let expanded = section
+        .into_iter()
+        .map(|(name, value)| (name, expand(&value.0, variable)));
     expanded.filter(|(_, value)| !value.is_empty()).collect()
 }

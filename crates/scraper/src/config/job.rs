@@ -175,11 +175,21 @@ impl LimitKeys {
             samples: pick(self.sample_limit, others.sample_limit),
             labels: pick(self.label_limit, others.label_limit),
             label_name: pick(self.label_name_length_limit, others.label_name_length_limit),
-            label_value: pick(self.label_value_length_limit, others.label_value_length_limit),
+            label_value: pick(
+                self.label_value_length_limit,
+                others.label_value_length_limit,
+            ),
             targets: pick(self.target_limit, others.target_limit),
-            body: self.body_size_limit.or(others.body_size_limit).unwrap_or_default().0,
+            body: self
+                .body_size_limit
+                .or(others.body_size_limit)
+                .unwrap_or_default()
+                .0,
             kept_dropped: pick(self.keep_dropped_targets, others.keep_dropped_targets),
-            buckets: pick(self.native_histogram_bucket_limit, others.native_histogram_bucket_limit),
+            buckets: pick(
+                self.native_histogram_bucket_limit,
+                others.native_histogram_bucket_limit,
+            ),
         }
     }
 }
@@ -202,7 +212,13 @@ impl Job {
 }
 
 impl JobSection {
-    fn job(self, global: &Global, http: HttpOptions, limits: Limits, dir: &Path) -> Result<Job, String> {
+    fn job(
+        self,
+        global: &Global,
+        http: HttpOptions,
+        limits: Limits,
+        dir: &Path,
+    ) -> Result<Job, String> {
         self.check()?;
         let (interval, timeout) = self.times(global)?;
         let sections = Sections {
@@ -213,8 +229,12 @@ impl JobSection {
         };
         let listed = self.scrape_protocols.as_ref().or(global.protocols.as_ref());
         // Listing protobuf, the only format with native histograms, turns them on.
-        let listed_native = listed.is_some_and(|protocols| protocols.contains(&Protocol::PrometheusProto));
-        let native = self.scrape_native_histograms.or(global.native_histograms).unwrap_or(listed_native);
+        let listed_native =
+            listed.is_some_and(|protocols| protocols.contains(&Protocol::PrometheusProto));
+        let native = self
+            .scrape_native_histograms
+            .or(global.native_histograms)
+            .unwrap_or(listed_native);
         let protocols = match listed {
             Some(protocols) => protocols.clone(),
             None if native => Protocol::WITH_NATIVE_HISTOGRAMS.to_vec(),
@@ -226,7 +246,9 @@ impl JobSection {
             check_addresses(&discoveries)?;
         }
         let names = self.metric_name_validation_scheme.unwrap_or(global.names);
-        let classic = self.always_scrape_classic_histograms.or(self.scrape_classic_histograms);
+        let classic = self
+            .always_scrape_classic_histograms
+            .or(self.scrape_classic_histograms);
         Ok(Job {
             name: self.job_name.0,
             interval,
@@ -244,7 +266,10 @@ impl JobSection {
             compression: self.enable_compression.unwrap_or(true),
             protocols,
             fallback: self.fallback_scrape_protocol,
-            escaping: self.metric_name_escaping_scheme.or(global.escaping).unwrap_or(names.escaping()),
+            escaping: self
+                .metric_name_escaping_scheme
+                .or(global.escaping)
+                .unwrap_or(names.escaping()),
             names,
             native_histograms: native,
             classic_histograms: classic.or(global.classic_histograms).unwrap_or(false),
@@ -262,7 +287,11 @@ impl JobSection {
         if self.job_name.0.is_empty() {
             return Err("`job_name`: it is empty: each job needs a name of its own".into());
         }
-        if let Some(scheme) = self.scheme.as_ref().filter(|scheme| !matches!(scheme.as_str(), "http" | "https")) {
+        if let Some(scheme) = self
+            .scheme
+            .as_ref()
+            .filter(|scheme| !matches!(scheme.as_str(), "http" | "https"))
+        {
             return Err(format!("`scheme`: {scheme:?} is neither http nor https"));
         }
         if self.convert_classic_histograms_to_nhcb == Some(true) {
@@ -270,14 +299,22 @@ impl JobSection {
                 "`convert_classic_histograms_to_nhcb`: classic histograms are stored as they are: leave it out".into(),
             );
         }
-        let number = |value: &Value| value.as_str().map_or(value.as_f64(), |text| text.parse().ok());
+        let number = |value: &Value| {
+            value
+                .as_str()
+                .map_or(value.as_f64(), |text| text.parse().ok())
+        };
         let factor = self.native_histogram_min_bucket_factor.as_ref();
         if factor.is_some_and(|factor| number(factor).is_none_or(|factor| factor > 0.0)) {
             return Err("`native_histogram_min_bucket_factor`: native histograms are stored in the resolution that \
                         they come in: leave it out, or limit it in the program that is scraped"
                 .into());
         }
-        if self.scrape_failure_log_file.as_ref().is_some_and(|file| !file.is_empty()) {
+        if self
+            .scrape_failure_log_file
+            .as_ref()
+            .is_some_and(|file| !file.is_empty())
+        {
             return Err(
                 "`scrape_failure_log_file`: failures are in the log and in /api/v1/targets: leave it out".into()
             );
@@ -298,16 +335,21 @@ impl JobSection {
             None => global.timeout.min(interval),
             Some(Span(timeout)) if timeout > interval => {
                 let (timeout, interval) = (Span(timeout), Span(interval));
-                return Err(format!("`scrape_timeout`: {timeout} is longer than the scrape_interval, {interval}"));
+                return Err(format!(
+                    "`scrape_timeout`: {timeout} is longer than the scrape_interval, {interval}"
+                ));
             }
-            Some(Span(timeout)) if timeout.is_zero() => return Err("`scrape_timeout`: it must be above 0".into()),
+            Some(Span(timeout)) if timeout.is_zero() => {
+                return Err("`scrape_timeout`: it must be above 0".into());
+            }
             Some(Span(timeout)) => timeout,
         };
         Ok((interval, timeout))
     }
 }
 
-/// Rejects targets that are URLs instead of addresses. With relabelling, a URL may still become an address.
+/// Rejects targets that are URLs instead of addresses. With relabelling, a URL may still become an
+/// address.
 fn check_addresses(discoveries: &[Discovery]) -> Result<(), String> {
     let groups = discoveries.iter().flat_map(|discovery| match discovery {
         Discovery::Static(groups) => &groups[..],
@@ -315,7 +357,10 @@ fn check_addresses(discoveries: &[Discovery]) -> Result<(), String> {
     });
     for (group, at) in groups.zip(0..) {
         let addresses = group.targets.iter().map(|target| target.get("__address__"));
-        if let Some((target, address)) = addresses.enumerate().find(|(_, address)| address.contains('/')) {
+        if let Some((target, address)) = addresses
+            .enumerate()
+            .find(|(_, address)| address.contains('/'))
+        {
             return Err(format!(
                 "`static_configs[{at}].targets[{target}]`: {address:?} is no address: write HOST:PORT, and what else a \
                  URL has as the job's scheme, metrics_path and params"

@@ -1,4 +1,5 @@
-//! Prometheus' `scrape_configs`: the whole format, checked, with errors that name file, job and key.
+//! Prometheus' `scrape_configs`: the whole format, checked, with errors that name file, job and
+//! key.
 //!
 //! As in Prometheus, environment variables are expanded only in the values of `external_labels`.
 
@@ -17,7 +18,9 @@ use serde::Deserialize;
 use serde_yaml_ng::Value;
 
 pub use discovery::{Discovery, FileDiscovery, HttpDiscovery, KubernetesDiscovery, Role, Selector};
-pub use http::{Authorization, BasicAuth, HeaderValues, HttpOptions, Secret, TlsOptions, TlsVersion};
+pub use http::{
+    Authorization, BasicAuth, HeaderValues, HttpOptions, Secret, TlsOptions, TlsVersion,
+};
 pub use job::{Job, Limits};
 pub use protocol::{Escaping, NameScheme, Protocol, accept};
 pub use values::{Size, Span, Text};
@@ -27,8 +30,16 @@ pub(crate) use bonghwa_promconfig::yaml;
 use global::Global;
 
 /// Sections of a whole prometheus.yml that are about something else than scraping.
-const OTHERS: [&str; 8] =
-    ["rule_files", "alerting", "remote_write", "remote_read", "storage", "tracing", "otlp", "runtime"];
+const OTHERS: [&str; 8] = [
+    "rule_files",
+    "alerting",
+    "remote_write",
+    "remote_read",
+    "storage",
+    "tracing",
+    "otlp",
+    "runtime",
+];
 /// The sections that this crate reads.
 const OWN: [&str; 3] = ["global", "scrape_configs", "scrape_config_files"];
 
@@ -64,14 +75,24 @@ struct JobsFile {
 impl ScrapeConfig {
     /// Reads a file, and those that its `scrape_config_files` names. It blocks.
     pub fn load(path: &Path) -> Result<Self, ConfigError> {
-        let fail = |message: String| ConfigError { file: path.to_owned(), job: None, message };
+        let fail = |message: String| ConfigError {
+            file: path.to_owned(),
+            job: None,
+            message,
+        };
         let dir = path.parent().unwrap_or(Path::new(""));
         let text = bonghwa_promconfig::file::read(path).map_err(fail)?;
         let mut file = yaml(&text).map_err(fail)?;
-        let mut config = ScrapeConfig { texts: vec![(path.to_owned(), text)], ..Default::default() };
+        let mut config = ScrapeConfig {
+            texts: vec![(path.to_owned(), text)],
+            ..Default::default()
+        };
         if let Value::Mapping(sections) = &file {
             let names = sections.keys().map(|key| key.as_str().unwrap_or_default());
-            config.unused = names.filter(|name| OTHERS.contains(name)).map(str::to_owned).collect();
+            config.unused = names
+                .filter(|name| OTHERS.contains(name))
+                .map(str::to_owned)
+                .collect();
         }
         read::take(&mut file, &OTHERS);
         let own = match file {
@@ -79,21 +100,30 @@ impl ScrapeConfig {
             file => file,
         };
         let Value::Mapping(mut own) = own else {
-            return Err(fail("it holds no sections: write `scrape_configs:` and a list of jobs".into()));
+            return Err(fail(
+                "it holds no sections: write `scrape_configs:` and a list of jobs".into(),
+            ));
         };
         let global = Global::read(own.remove("global").unwrap_or_default()).map_err(fail)?;
         let jobs = own.remove("scrape_configs").unwrap_or_default();
         let more = own.remove("scrape_config_files").unwrap_or_default();
         if let Some(key) = own.keys().next() {
-            let name = key.as_str().map_or_else(|| format!("{key:?}"), str::to_owned);
-            return Err(fail(read::unknown_key("", &name, OWN.iter().chain(&OTHERS).copied())));
+            let name = key
+                .as_str()
+                .map_or_else(|| format!("{key:?}"), str::to_owned);
+            return Err(fail(read::unknown_key(
+                "",
+                &name,
+                OWN.iter().chain(&OTHERS).copied(),
+            )));
         }
         let jobs: Vec<Value> = read_list(jobs, "scrape_configs").map_err(fail)?;
         config.add(jobs, &global, path)?;
         let patterns: Vec<String> = read_list(more, "scrape_config_files").map_err(fail)?;
         for pattern in patterns {
             let pattern = dir.join(pattern).to_string_lossy().into_owned();
-            let files = glob::glob(&pattern).map_err(|error| fail(format!("`scrape_config_files`: {error}")))?;
+            let files = glob::glob(&pattern)
+                .map_err(|error| fail(format!("`scrape_config_files`: {error}")))?;
             for file in files.flatten() {
                 config.add_file(&file, &global)?;
             }
@@ -102,14 +132,22 @@ impl ScrapeConfig {
         match config.jobs.iter().find(|job| !names.insert(&job.name)) {
             Some(job) => {
                 let message = "the name is there twice: each job needs one of its own";
-                Err(ConfigError { file: path.to_owned(), job: Some(job.name.clone()), message: message.into() })
+                Err(ConfigError {
+                    file: path.to_owned(),
+                    job: Some(job.name.clone()),
+                    message: message.into(),
+                })
             }
             None => Ok(config),
         }
     }
 
     fn add_file(&mut self, path: &Path, global: &Global) -> Result<(), ConfigError> {
-        let fail = |message: String| ConfigError { file: path.to_owned(), job: None, message };
+        let fail = |message: String| ConfigError {
+            file: path.to_owned(),
+            job: None,
+            message,
+        };
         let text = bonghwa_promconfig::file::read(path).map_err(fail)?;
         let file: JobsFile = read::read(yaml(&text).map_err(fail)?, "").map_err(fail)?;
         self.texts.push((path.to_owned(), text));
@@ -121,7 +159,11 @@ impl ScrapeConfig {
         for (at, job) in jobs.into_iter().enumerate() {
             let name = job.get("job_name").and_then(Value::as_str);
             let name = name.map_or_else(|| format!("scrape_configs[{at}]"), str::to_owned);
-            let fail = |message| ConfigError { file: path.to_owned(), job: Some(name.clone()), message };
+            let fail = |message| ConfigError {
+                file: path.to_owned(),
+                job: Some(name.clone()),
+                message,
+            };
             self.jobs.push(Job::read(job, global, dir).map_err(fail)?);
         }
         Ok(())

@@ -42,8 +42,7 @@ impl Protocol {
     fn media(self) -> (&'static str, bool) {
         match self {
             Protocol::PrometheusProto => {
-                let media =
-                    "application/vnd.google.protobuf;proto=io.prometheus.client.MetricFamily;encoding=delimited";
+                let media = "application/vnd.google.protobuf;proto=io.prometheus.client.MetricFamily;encoding=delimited";
                 (media, false)
             }
             Protocol::PrometheusText0_0_4 => ("text/plain;version=0.0.4", false),
@@ -62,7 +61,11 @@ pub fn accept(protocols: &[Protocol], escaping: Escaping) -> String {
         .enumerate()
         .map(|(at, protocol)| {
             let (media, escapes) = protocol.media();
-            let escaping = if escapes { format!(";escaping={}", escaping.name()) } else { String::new() };
+            let escaping = if escapes {
+                format!(";escaping={}", escaping.name())
+            } else {
+                String::new()
+            };
             format!("{media}{escaping};q=0.{}", weight - at)
         })
         .collect();

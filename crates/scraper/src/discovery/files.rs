@@ -21,7 +21,9 @@ pub(super) async fn run(job: String, options: FileDiscovery, found: Arc<Found>) 
     let mut told: BTreeMap<PathBuf, String> = BTreeMap::new();
     loop {
         let patterns = options.files.clone();
-        let files = seam::blocking(move || read(&patterns)).await.unwrap_or_default();
+        let files = seam::blocking(move || read(&patterns))
+            .await
+            .unwrap_or_default();
         known.retain(|path, _| files.contains_key(path));
         told.retain(|path, _| files.get(path).is_some_and(Result::is_err));
         for (path, text) in files {
@@ -42,14 +44,22 @@ pub(super) async fn run(job: String, options: FileDiscovery, found: Arc<Found>) 
                 }
             }
         }
-        found.replace(known.values().flat_map(|(_, groups)| groups.iter().cloned()));
+        found.replace(
+            known
+                .values()
+                .flat_map(|(_, groups)| groups.iter().cloned()),
+        );
         seam::sleep(LOOK.min(options.refresh)).await;
     }
 }
 
 /// Returns the files that match, and what is in them.
 fn read(patterns: &[String]) -> BTreeMap<PathBuf, Result<String, String>> {
-    let matching = patterns.iter().filter_map(|pattern| glob::glob(pattern).ok()).flatten().flatten();
+    let matching = patterns
+        .iter()
+        .filter_map(|pattern| glob::glob(pattern).ok())
+        .flatten()
+        .flatten();
     matching
         .map(|path| {
             let text = bonghwa_promconfig::file::read(&path);
@@ -69,7 +79,9 @@ fn parse(path: &std::path::Path, text: &str) -> Result<Vec<Group>, String> {
     };
     let group = |(at, section): (usize, GroupSection)| {
         let mut group = section.group(format!("{}:{at}", path.display()));
-        group.labels.set("__meta_filepath", path.to_string_lossy().into_owned());
+        group
+            .labels
+            .set("__meta_filepath", path.to_string_lossy().into_owned());
         group
     };
     Ok(sections.into_iter().enumerate().map(group).collect())
@@ -86,17 +98,36 @@ mod tests {
         // (name, text, targets and the label `v` of each group)
         for (name, text, expected) in [
             ("t.json", "null", &[][..]),
-            ("t.json", r#"[{"targets": null, "labels": {"v": "1"}}]"#, &[(0, "1")]),
-            ("t.json", r#"[{"targets": ["a:1"], "labels": null}]"#, &[(1, "")]),
+            (
+                "t.json",
+                r#"[{"targets": null, "labels": {"v": "1"}}]"#,
+                &[(0, "1")],
+            ),
+            (
+                "t.json",
+                r#"[{"targets": ["a:1"], "labels": null}]"#,
+                &[(1, "")],
+            ),
             ("t.yml", "", &[]),
-            ("t.yml", "[{targets: ['a:1', 'b:1'], labels: {v: 1.10}}]", &[(2, "1.10")]),
+            (
+                "t.yml",
+                "[{targets: ['a:1', 'b:1'], labels: {v: 1.10}}]",
+                &[(2, "1.10")],
+            ),
             ("t.yml", "- targets: [a:1]\n  labels:\n", &[(1, "")]),
         ] {
             let groups = parse(Path::new(name), text).unwrap();
-            let found: Vec<_> = groups.iter().map(|group| (group.targets.len(), group.labels.get("v"))).collect();
+            let found: Vec<_> = groups
+                .iter()
+                .map(|group| (group.targets.len(), group.labels.get("v")))
+                .collect();
             assert_eq!(found, expected, "{text}");
         }
-        let error = parse(Path::new("t.json"), r#"[{"targets": [], "labels": {"v": 1.10}}]"#).unwrap_err();
+        let error = parse(
+            Path::new("t.json"),
+            r#"[{"targets": [], "labels": {"v": 1.10}}]"#,
+        )
+        .unwrap_err();
         assert!(error.contains("put it in quotes"), "{error}");
     }
 }

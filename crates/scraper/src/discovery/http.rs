@@ -15,12 +15,19 @@ const MOST_BYTES: u64 = 64 << 20;
 /// Polls the server.
 pub(super) async fn run(job: String, options: HttpDiscovery, found: Arc<Found>) {
     let client = Client::new(options.http.clone());
-    let timeout = options.refresh.min(Duration::from_secs(60)).max(Duration::from_secs(1));
+    let timeout = options
+        .refresh
+        .min(Duration::from_secs(60))
+        .max(Duration::from_secs(1));
     loop {
         match seam::timeout(timeout, ask(&client, &options)).await {
             Ok(Ok(groups)) => found.replace(groups),
             Ok(Err(error)) => failed(&job, "http", &format!("{}: {error}", options.url)),
-            Err(_) => failed(&job, "http", &format!("{}: no answer within {timeout:?}", options.url)),
+            Err(_) => failed(
+                &job,
+                "http",
+                &format!("{}: no answer within {timeout:?}", options.url),
+            ),
         }
         seam::sleep(options.refresh).await;
     }
@@ -28,15 +35,25 @@ pub(super) async fn run(job: String, options: HttpDiscovery, found: Arc<Found>) 
 
 async fn ask(client: &Client, options: &HttpDiscovery) -> Result<Vec<Group>, String> {
     let refresh = options.refresh.as_secs_f64().to_string();
-    let headers = [("accept", "application/json"), ("x-prometheus-refresh-interval-seconds", refresh.as_str())];
+    let headers = [
+        ("accept", "application/json"),
+        ("x-prometheus-refresh-interval-seconds", refresh.as_str()),
+    ];
     let answer = client.get(&options.url, &headers).await?;
     let status = answer.status();
     if status != http::StatusCode::OK {
         return Err(format!("it answers {status}"));
     }
-    let content_type = answer.headers().get(http::header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
-    if !content_type.is_some_and(|media| media.to_ascii_lowercase().starts_with("application/json")) {
-        return Err(format!("its Content-Type is {:?}: it must be application/json", content_type.unwrap_or("")));
+    let content_type = answer
+        .headers()
+        .get(http::header::CONTENT_TYPE)
+        .and_then(|value| value.to_str().ok());
+    if !content_type.is_some_and(|media| media.to_ascii_lowercase().starts_with("application/json"))
+    {
+        return Err(format!(
+            "its Content-Type is {:?}: it must be application/json",
+            content_type.unwrap_or("")
+        ));
     }
     let body = bonghwa_promconfig::client::read_all(answer, MOST_BYTES).await?;
     let sections = super::read_json(&body)?;

@@ -27,7 +27,8 @@ pub struct Group {
     pub labels: OwnedLabels,
 }
 
-/// A group as it is written in configurations, files and answers. Programs in Go write an empty list as `null`.
+/// A group as it is written in configurations, files and answers. Programs in Go write an empty
+/// list as `null`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct GroupSection {
@@ -46,14 +47,20 @@ impl GroupSection {
                 .flatten()
                 .map(|address| [("__address__", address.0)].into_iter().collect())
                 .collect(),
-            labels: self.labels.into_iter().flatten().map(|(name, value)| (name, value.0)).collect(),
+            labels: self
+                .labels
+                .into_iter()
+                .flatten()
+                .map(|(name, value)| (name, value.0))
+                .collect(),
         }
     }
 }
 
 /// Parses a JSON list of target groups. `null` counts as an empty list.
 fn read_json(text: &[u8]) -> Result<Vec<GroupSection>, String> {
-    let sections: Option<Vec<GroupSection>> = serde_json::from_slice(text).map_err(|error| error.to_string())?;
+    let sections: Option<Vec<GroupSection>> =
+        serde_json::from_slice(text).map_err(|error| error.to_string())?;
     Ok(sections.unwrap_or_default())
 }
 
@@ -65,7 +72,10 @@ pub(crate) struct Found {
 
 impl Found {
     fn new(changed: Arc<Notify>) -> Arc<Self> {
-        Arc::new(Found { groups: Mutex::default(), changed })
+        Arc::new(Found {
+            groups: Mutex::default(),
+            changed,
+        })
     }
 
     /// Returns the current target groups.
@@ -75,8 +85,10 @@ impl Found {
 
     /// Replaces all groups.
     pub fn replace(&self, groups: impl IntoIterator<Item = Group>) {
-        let new: BTreeMap<String, Arc<Group>> =
-            groups.into_iter().map(|group| (group.source.clone(), Arc::new(group))).collect();
+        let new: BTreeMap<String, Arc<Group>> = groups
+            .into_iter()
+            .map(|group| (group.source.clone(), Arc::new(group)))
+            .collect();
         {
             let mut groups = self.groups.lock();
             if *groups == new {
@@ -103,13 +115,21 @@ impl Finder {
                 found.replace(groups.clone());
                 None
             }
-            Discovery::File(options) => Some(seam::spawn(files::run(job.to_owned(), options.clone(), found.clone()))),
-            Discovery::Http(options) => {
-                Some(seam::spawn(http::run(job.to_owned(), (**options).clone(), found.clone())))
-            }
-            Discovery::Kubernetes(options) => {
-                Some(seam::spawn(kubernetes::run(job.to_owned(), (**options).clone(), found.clone())))
-            }
+            Discovery::File(options) => Some(seam::spawn(files::run(
+                job.to_owned(),
+                options.clone(),
+                found.clone(),
+            ))),
+            Discovery::Http(options) => Some(seam::spawn(http::run(
+                job.to_owned(),
+                (**options).clone(),
+                found.clone(),
+            ))),
+            Discovery::Kubernetes(options) => Some(seam::spawn(kubernetes::run(
+                job.to_owned(),
+                (**options).clone(),
+                found.clone(),
+            ))),
         };
         Finder { found, _task: task }
     }
@@ -117,6 +137,13 @@ impl Finder {
 
 /// Reports a failure. The known targets are kept.
 fn failed(job: &str, kind: &str, error: &str) {
-    metrics::DISCOVERY_FAILURES.with_label_values(&[job, kind]).inc();
-    tracing::warn!(job, kind, error, "targets cannot be found anew: those found before stay");
+    metrics::DISCOVERY_FAILURES
+        .with_label_values(&[job, kind])
+        .inc();
+    tracing::warn!(
+        job,
+        kind,
+        error,
+        "targets cannot be found anew: those found before stay"
+    );
 }

@@ -22,13 +22,32 @@ struct Had {
 
 impl Timeless {
     /// Returns the exemplars of a series that were not in the previous scrape.
-    pub fn fresh<'a, 'b>(&mut self, key: u64, exemplars: &'a [Exemplar<'b>], generation: u32) -> &'a [Exemplar<'b>] {
-        if exemplars.is_empty() || exemplars.iter().any(|exemplar| exemplar.timestamp.is_some()) {
+    pub fn fresh<'a, 'b>(
+        &mut self,
+        key: u64,
+        exemplars: &'a [Exemplar<'b>],
+        generation: u32,
+    ) -> &'a [Exemplar<'b>] {
+        if exemplars.is_empty()
+            || exemplars
+                .iter()
+                .any(|exemplar| exemplar.timestamp.is_some())
+        {
             return exemplars;
         }
         let hash = hash(exemplars);
-        let before = self.had.insert(key, Had { generation, exemplars: hash });
-        if before.is_some_and(|before| before.exemplars == hash) { &[] } else { exemplars }
+        let before = self.had.insert(
+            key,
+            Had {
+                generation,
+                exemplars: hash,
+            },
+        );
+        if before.is_some_and(|before| before.exemplars == hash) {
+            &[]
+        } else {
+            exemplars
+        }
     }
 
     /// Drops the entries that were not in this scrape.
@@ -40,7 +59,10 @@ impl Timeless {
 fn hash(exemplars: &[Exemplar<'_>]) -> u64 {
     let mut hasher = Xxh3::new();
     for exemplar in exemplars {
-        exemplar.labels.iter().for_each(|(name, value)| hash_pair(&mut hasher, name, value));
+        exemplar
+            .labels
+            .iter()
+            .for_each(|(name, value)| hash_pair(&mut hasher, name, value));
         hasher.update(&exemplar.value.to_bits().to_le_bytes());
     }
     hasher.digest()

@@ -16,9 +16,15 @@ impl Kept {
         match gzip {
             Some(mut packed) => {
                 packed.shrink_to_fit();
-                Kept::Gzip { packed, size: body.len() }
+                Kept::Gzip {
+                    packed,
+                    size: body.len(),
+                }
             }
-            None => Kept::Lz4 { packed: lz4_flex::compress(body), size: body.len() },
+            None => Kept::Lz4 {
+                packed: lz4_flex::compress(body),
+                size: body.len(),
+            },
         }
     }
 
@@ -35,7 +41,9 @@ impl Kept {
             Kept::Lz4 { packed, size } => lz4_flex::decompress(packed, *size).unwrap_or_default(),
             Kept::Gzip { packed, size } => {
                 let mut body = Vec::with_capacity(*size);
-                let read = flate2::read::MultiGzDecoder::new(&packed[..]).take(*size as u64).read_to_end(&mut body);
+                let read = flate2::read::MultiGzDecoder::new(&packed[..])
+                    .take(*size as u64)
+                    .read_to_end(&mut body);
                 if read.is_ok() { body } else { Vec::new() }
             }
         }

@@ -1,4 +1,5 @@
-//! Maps an exposed series to the stored one: adds the target's labels, relabels, and adds the external labels.
+//! Maps an exposed series to the stored one: adds the target's labels, relabels, and adds the
+//! external labels.
 
 use std::borrow::Cow;
 
@@ -35,7 +36,12 @@ pub(super) enum Mapped<R> {
 impl<'t> Mapper<'t> {
     /// Creates a mapper for a target with these labels, sorted by name.
     pub(super) fn new(job: &'t Job, target: &'t [(String, String)]) -> Self {
-        Mapper { job, target, own: Vec::new(), out: Vec::new() }
+        Mapper {
+            job,
+            target,
+            own: Vec::new(),
+            out: Vec::new(),
+        }
     }
 
     /// Calls `make` with the labels of a series about the scrape itself, such as `up`.
@@ -47,8 +53,8 @@ impl<'t> Mapper<'t> {
         make(&labels)
     }
 
-    /// Calls `make` with the final labels of a series. `known_same` means that an earlier scrape showed that
-    /// relabelling does not change it.
+    /// Calls `make` with the final labels of a series. `known_same` means that an earlier scrape
+    /// showed that relabelling does not change it.
     pub(super) fn map<R>(
         &mut self,
         name: &str,
@@ -58,7 +64,11 @@ impl<'t> Mapper<'t> {
     ) -> Result<Mapped<R>, String> {
         let mut own = recycle(std::mem::take(&mut self.own));
         own.push((NAME, name));
-        own.extend(labels.iter().map(|(name, value)| (name.as_ref(), value.as_ref())));
+        own.extend(
+            labels
+                .iter()
+                .map(|(name, value)| (name.as_ref(), value.as_ref())),
+        );
         if !own.is_sorted_by(|a, b| a.0 <= b.0) {
             own.sort_unstable_by_key(|label| label.0);
         }
@@ -67,9 +77,17 @@ impl<'t> Mapper<'t> {
         }
         let mut out = recycle(std::mem::take(&mut self.out));
         let conflict = self.merge(&own, &mut out);
-        let rules = if known_same { &[][..] } else { &self.job.metric_relabel[..] };
+        let rules = if known_same {
+            &[][..]
+        } else {
+            &self.job.metric_relabel[..]
+        };
         let mapped = if conflict || !rules.is_empty() {
-            let labels = if conflict { self.exported(&own) } else { out.iter().copied().collect() };
+            let labels = if conflict {
+                self.exported(&own)
+            } else {
+                out.iter().copied().collect()
+            };
             self.relabelled(labels, rules, make)
         } else {
             self.check(&out)?;
@@ -80,7 +98,8 @@ impl<'t> Mapper<'t> {
         mapped
     }
 
-    /// Merges series labels into the target's. Returns true if a name conflicts and the target's label wins.
+    /// Merges series labels into the target's. Returns true if a name conflicts and the target's
+    /// label wins.
     fn merge<'a>(&'a self, own: &[(&'a str, &'a str)], out: &mut Vec<(&'a str, &'a str)>) -> bool {
         let mut target = self.target.iter().map(pair).peekable();
         let mut conflict = false;
@@ -101,7 +120,8 @@ impl<'t> Mapper<'t> {
         conflict
     }
 
-    /// Inserts missing external labels in sorted order. It runs last, so that neither rules nor limits see them.
+    /// Inserts missing external labels in sorted order. It runs last, so that neither rules nor
+    /// limits see them.
     fn add_external<'a>(&'a self, labels: &mut Vec<(&'a str, &'a str)>) {
         for (name, value) in self.job.external_labels.iter().map(pair) {
             if let Err(place) = labels.binary_search_by_key(&name, |label| label.0) {
@@ -163,7 +183,12 @@ impl<'t> Mapper<'t> {
     /// Validates the names and checks the job's limits.
     fn check(&self, labels: &[(&str, &str)]) -> Result<(), String> {
         let (limits, names) = (&self.job.limits, self.job.names);
-        let metric = || labels.iter().find(|(name, _)| *name == NAME).map_or("", |(_, value)| value);
+        let metric = || {
+            labels
+                .iter()
+                .find(|(name, _)| *name == NAME)
+                .map_or("", |(_, value)| value)
+        };
         if limits.labels > 0 && labels.len() as u64 > limits.labels {
             return Err(format!(
                 "the metric {:?} has {} labels, more than label_limit ({})",
@@ -173,13 +198,25 @@ impl<'t> Mapper<'t> {
             ));
         }
         for (name, value) in labels {
-            let good = if *name == NAME { names.is_metric(value) } else { names.is_label(name) };
+            let good = if *name == NAME {
+                names.is_metric(value)
+            } else {
+                names.is_label(name)
+            };
             if !good {
-                return Err(format!("the metric {:?} or its label {name:?} has a name that is not allowed", metric()));
+                return Err(format!(
+                    "the metric {:?} or its label {name:?} has a name that is not allowed",
+                    metric()
+                ));
             }
             for (what, text, limit, key) in [
                 ("name", name, limits.label_name, "label_name_length_limit"),
-                ("value", value, limits.label_value, "label_value_length_limit"),
+                (
+                    "value",
+                    value,
+                    limits.label_value,
+                    "label_value_length_limit",
+                ),
             ] {
                 if limit > 0 && text.len() as u64 > limit {
                     let length = text.len();

@@ -1,5 +1,5 @@
-//! Writes remote write 2.0: `io.prometheus.write.v2.Request`. Each string appears once in the message's symbol table.
-//! Large output is split into several messages.
+//! Writes remote write 2.0: `io.prometheus.write.v2.Request`. Each string appears once in the
+//! message's symbol table. Large output is split into several messages.
 
 use std::hash::BuildHasher;
 
@@ -95,8 +95,11 @@ impl MessageWriter {
             }
         }
         for exemplar in point.exemplars {
-            let refs: Vec<u32> =
-                exemplar.labels.iter().flat_map(|(name, value)| [self.intern(name), self.intern(value)]).collect();
+            let refs: Vec<u32> = exemplar
+                .labels
+                .iter()
+                .flat_map(|(name, value)| [self.intern(name), self.intern(value)])
+                .collect();
             part.clear();
             self.packed(&mut part, 1, &refs);
             fixed(&mut part, 2, exemplar.value);
@@ -158,7 +161,9 @@ impl MessageWriter {
 
     fn find(&self, text: &str) -> Option<Symbol> {
         let hash = self.hasher.hash_one(text.as_bytes());
-        self.known.find(hash, |symbol| self.text(symbol) == text.as_bytes()).copied()
+        self.known
+            .find(hash, |symbol| self.text(symbol) == text.as_bytes())
+            .copied()
     }
 
     /// Returns a string's symbol number, adding it if it is new.
@@ -166,13 +171,17 @@ impl MessageWriter {
         if let Some(symbol) = self.find(text) {
             return symbol.number;
         }
-        let symbol =
-            Symbol { start: self.texts.len() as u32, length: text.len() as u32, number: self.known.len() as u32 };
+        let symbol = Symbol {
+            start: self.texts.len() as u32,
+            length: text.len() as u32,
+            number: self.known.len() as u32,
+        };
         self.texts.extend_from_slice(text.as_bytes());
         message(&mut self.symbols, 4, text.as_bytes());
         let (texts, hasher) = (&self.texts, &self.hasher);
-        let hash =
-            |symbol: &Symbol| hasher.hash_one(&texts[symbol.start as usize..(symbol.start + symbol.length) as usize]);
+        let hash = |symbol: &Symbol| {
+            hasher.hash_one(&texts[symbol.start as usize..(symbol.start + symbol.length) as usize])
+        };
         self.known.insert_unique(hash(&symbol), symbol, hash);
         symbol.number
     }
@@ -181,7 +190,10 @@ impl MessageWriter {
         if numbers.is_empty() {
             return;
         }
-        let length: usize = numbers.iter().map(|number| varint_length(u64::from(*number))).sum();
+        let length: usize = numbers
+            .iter()
+            .map(|number| varint_length(u64::from(*number)))
+            .sum();
         tag(out, field, 2);
         varint(out, length as u64);
         for number in numbers {
@@ -227,7 +239,11 @@ fn write_side(out: &mut Vec<u8>, first: u32, side: &Buckets) {
         message(out, first + 1, &deltas);
     }
     if !side.counts.is_empty() {
-        let counts: Vec<u8> = side.counts.iter().flat_map(|count| count.to_bits().to_le_bytes()).collect();
+        let counts: Vec<u8> = side
+            .counts
+            .iter()
+            .flat_map(|count| count.to_bits().to_le_bytes())
+            .collect();
         message(out, first + 2, &counts);
     }
 }

@@ -1,7 +1,7 @@
 //! Converts a scrape body to remote write messages, and tracks new and vanished series.
 //!
-//! Between scrapes, a target keeps one hash per series and its last body, compressed. The labels of vanished series are
-//! parsed from that body again.
+//! Between scrapes, a target keeps one hash per series and its last body, compressed. The labels of
+//! vanished series are parsed from that body again.
 
 mod exemplar_dedup;
 mod last_body;
@@ -41,8 +41,8 @@ const UNTRACKED: u8 = 4;
 /// Another series in the scrape had the same final labels.
 const DUPLICATE: u8 = 8;
 
-/// How often metadata is written again, in milliseconds. Queries look back only a few hours for it, and a distributor
-/// stores it once per hour.
+/// How often metadata is written again, in milliseconds. Queries look back only a few hours for it,
+/// and a distributor stores it once per hour.
 const TELL_AGAIN: u64 = 20 * 60 * 1000;
 
 type Hashes = HashSet<u64, FixedState>;
@@ -97,8 +97,9 @@ pub(crate) struct Counts {
 }
 
 impl SeriesCache {
-    /// Writes a body's samples, and staleness markers for vanished series. `gzip` holds the original bytes, if they
-    /// were compressed. After an error, discard the output and call [`fail`](Self::fail).
+    /// Writes a body's samples, and staleness markers for vanished series. `gzip` holds the
+    /// original bytes, if they were compressed. After an error, discard the output and call
+    /// [`fail`](Self::fail).
     pub fn take(
         &mut self,
         body: &[u8],
@@ -110,7 +111,10 @@ impl SeriesCache {
         self.generation = self.generation.wrapping_add(1);
         let job = scrape.job;
         // The cached state of a series depends on the job's rules.
-        let other_job = self.last.as_ref().is_some_and(|last| !Arc::ptr_eq(&last.job, job));
+        let other_job = self
+            .last
+            .as_ref()
+            .is_some_and(|last| !Arc::ptr_eq(&last.job, job));
         if other_job {
             self.entries = HashMap::default();
         }
@@ -132,13 +136,17 @@ impl SeriesCache {
             written: (!job.metric_relabel.is_empty()).then(Hashes::default),
             counts: Counts::default(),
         };
-        let parsed = parse::parse(body, format, wanted(job), &mut pass).map_err(|error| error.to_string());
+        let parsed =
+            parse::parse(body, format, wanted(job), &mut pass).map_err(|error| error.to_string());
         let (counts, mut here) = (pass.counts, pass.born.take().unwrap_or_default());
         here.extend(pass.written.take().unwrap_or_default());
         self.timeless.end(self.generation);
         let limit = job.limits.samples;
         let checked = parsed.and_then(|()| match limit > 0 && counts.kept > limit {
-            true => Err(format!("{} samples are more than sample_limit ({limit})", counts.kept)),
+            true => Err(format!(
+                "{} samples are more than sample_limit ({limit})",
+                counts.kept
+            )),
             false => Ok(()),
         });
         if checked.is_ok() {
@@ -148,7 +156,12 @@ impl SeriesCache {
             }
             let body = Kept::new(body, gzip);
             let (job, target) = (job.clone(), scrape.target.clone());
-            self.last = Some(Arc::new(Last { body, format, job, target }));
+            self.last = Some(Arc::new(Last {
+                body,
+                format,
+                job,
+                target,
+            }));
         }
         (counts, checked)
     }
@@ -173,8 +186,8 @@ impl SeriesCache {
         self.last.clone()
     }
 
-    /// Writes staleness markers for series that vanished since the previous scrape, unless their final labels are still
-    /// in `here`.
+    /// Writes staleness markers for series that vanished since the previous scrape, unless their
+    /// final labels are still in `here`.
     fn end_vanished(&mut self, here: &Hashes, time: i64, writer: &mut MessageWriter) {
         let generation = self.generation;
         let mut vanished = Hashes::default();
@@ -200,22 +213,38 @@ impl Last {
     /// Visits the metric metadata. It decompresses and parses the body.
     pub fn metadata(&self, take: impl FnMut(&Family<'_>)) {
         // This body was parsed successfully before.
-        let _ = parse::parse(&self.body.body(), self.format, wanted(&self.job), &mut Families { take });
+        let _ = parse::parse(
+            &self.body.body(),
+            self.format,
+            wanted(&self.job),
+            &mut Families { take },
+        );
     }
 
-    /// Writes staleness markers for the `vanished` series, or for all if it is `None`. Skips series that are still in
-    /// `here`.
+    /// Writes staleness markers for the `vanished` series, or for all if it is `None`. Skips series
+    /// that are still in `here`.
     fn end(&self, vanished: Option<&Hashes>, here: &Hashes, time: i64, writer: &mut MessageWriter) {
         let body = self.body.body();
         let mapper = Mapper::new(&self.job, self.target.labels());
-        let mut ends = Ends { vanished, here, mapper, writer, job: &self.job, time, seen: Hashes::default() };
+        let mut ends = Ends {
+            vanished,
+            here,
+            mapper,
+            writer,
+            job: &self.job,
+            time,
+            seen: Hashes::default(),
+        };
         // This body was parsed successfully before.
         let _ = parse::parse(&body, self.format, wanted(&self.job), &mut ends);
     }
 }
 
 fn wanted(job: &Job) -> Wanted {
-    Wanted { native: job.native_histograms, classic: job.classic_histograms }
+    Wanted {
+        native: job.native_histograms,
+        classic: job.classic_histograms,
+    }
 }
 
 /// Returns whether a sample's own time is kept, so that its series ends without a marker.
@@ -263,16 +292,25 @@ impl<'b> Receiver<'b> for Pass<'_, 'b> {
     fn sample(&mut self, sample: &Sample<'_, 'b>) -> Result<(), String> {
         self.counts.scraped += 1;
         // All series of the previous metric may have been dropped.
-        self.family.take_if(|(_, family)| !belongs(sample.name, &family.name));
+        self.family
+            .take_if(|(_, family)| !belongs(sample.name, &family.name));
         let known = self.entries.get(&sample.key).copied();
         if let Some(entry) = known {
-            if entry.generation == self.generation && (sample.timestamp.is_none() || !self.job.honor_timestamps) {
+            if entry.generation == self.generation
+                && (sample.timestamp.is_none() || !self.job.honor_timestamps)
+            {
                 self.counts.duplicates += 1;
                 return Ok(());
             }
             if entry.flags & DROPPED != 0 {
                 let generation = self.generation;
-                self.entries.insert(sample.key, Entry { generation, ..entry });
+                self.entries.insert(
+                    sample.key,
+                    Entry {
+                        generation,
+                        ..entry
+                    },
+                );
                 return Ok(());
             }
         }
@@ -283,8 +321,19 @@ impl<'b> Receiver<'b> for Pass<'_, 'b> {
             return Ok(());
         }
         let flags = self.write(sample, known)?;
-        let flags = flags | if untracked(self.job, sample.timestamp) { UNTRACKED } else { 0 };
-        self.entries.insert(sample.key, Entry { generation: self.generation, flags });
+        let flags = flags
+            | if untracked(self.job, sample.timestamp) {
+                UNTRACKED
+            } else {
+                0
+            };
+        self.entries.insert(
+            sample.key,
+            Entry {
+                generation: self.generation,
+                flags,
+            },
+        );
         Ok(())
     }
 }
@@ -292,39 +341,65 @@ impl<'b> Receiver<'b> for Pass<'_, 'b> {
 impl<'b> Pass<'_, 'b> {
     /// Writes a sample, and returns the state to cache for its series.
     fn write(&mut self, sample: &Sample<'_, 'b>, known: Option<Entry>) -> Result<u8, String> {
-        let time = sample.timestamp.filter(|_| self.job.honor_timestamps).unwrap_or(self.time);
+        let time = sample
+            .timestamp
+            .filter(|_| self.job.honor_timestamps)
+            .unwrap_or(self.time);
         let value = match sample.value {
             Value::Float(number) if number.is_nan() => Value::Float(NORMAL_NAN),
             value => value,
         };
         let metadata = self.family.as_ref();
-        let metadata =
-            metadata.map(|(_, family)| Metadata { kind: family.kind, help: &family.help, unit: &family.unit });
-        let exemplars = self.timeless.fresh(sample.key, sample.exemplars, self.generation);
-        let point = Point { value, time, start: sample.start, exemplars, metadata };
+        let metadata = metadata.map(|(_, family)| Metadata {
+            kind: family.kind,
+            help: &family.help,
+            unit: &family.unit,
+        });
+        let exemplars = self
+            .timeless
+            .fresh(sample.key, sample.exemplars, self.generation);
+        let point = Point {
+            value,
+            time,
+            start: sample.start,
+            exemplars,
+            metadata,
+        };
         let (writer, written, born) = (&mut *self.writer, &mut self.written, &mut self.born);
         let most_buckets = self.job.limits.buckets;
         let known_same = known.is_some_and(|entry| entry.flags & SAME != 0);
-        let mapped = self.mapper.map(sample.name, sample.labels, known_same, |labels| {
-            if written.is_some() || (known.is_none() && born.is_some()) {
-                let hash = hash(labels);
-                if let Some(born) = born.as_mut().filter(|_| known.is_none()) {
-                    born.insert(hash);
+        let mapped = self
+            .mapper
+            .map(sample.name, sample.labels, known_same, |labels| {
+                if written.is_some() || (known.is_none() && born.is_some()) {
+                    let hash = hash(labels);
+                    if let Some(born) = born.as_mut().filter(|_| known.is_none()) {
+                        born.insert(hash);
+                    }
+                    let again = written
+                        .as_mut()
+                        .is_some_and(|written| !written.insert(hash));
+                    if again && sample.timestamp.is_none() {
+                        return Ok(false);
+                    }
                 }
-                let again = written.as_mut().is_some_and(|written| !written.insert(hash));
-                if again && sample.timestamp.is_none() {
-                    return Ok(false);
+                match point.value {
+                    Value::Histogram(histogram)
+                        if most_buckets > 0 && histogram.buckets() as u64 > most_buckets =>
+                    {
+                        let histogram = fitting(sample.name, histogram, most_buckets)?;
+                        writer.series(
+                            labels,
+                            &Point {
+                                value: Value::Histogram(&histogram),
+                                ..point
+                            },
+                        );
+                    }
+                    _ => writer.series(labels, &point),
                 }
-            }
-            match point.value {
-                Value::Histogram(histogram) if most_buckets > 0 && histogram.buckets() as u64 > most_buckets => {
-                    let histogram = fitting(sample.name, histogram, most_buckets)?;
-                    writer.series(labels, &Point { value: Value::Histogram(&histogram), ..point });
-                }
-                _ => writer.series(labels, &point),
-            }
-            Ok(true)
-        })?;
+                Ok(true)
+            })?;
         Ok(match mapped {
             Mapped::Dropped => DROPPED,
             Mapped::Stored { made: false, same } => {
@@ -345,7 +420,9 @@ impl<'b> Pass<'_, 'b> {
 
 /// Returns whether a series name is the metric's name, with or without a suffix such as `_total`.
 fn belongs(series: &str, metric: &str) -> bool {
-    series.strip_prefix(metric).is_some_and(|suffix| suffix.is_empty() || suffix.starts_with('_'))
+    series
+        .strip_prefix(metric)
+        .is_some_and(|suffix| suffix.is_empty() || suffix.starts_with('_'))
 }
 
 /// Reduces a histogram's resolution until it fits the bucket limit.
@@ -375,20 +452,28 @@ impl<'b> Receiver<'b> for Ends<'_> {
     fn family(&mut self, _: &Family<'b>) {}
 
     fn sample(&mut self, sample: &Sample<'_, 'b>) -> Result<(), String> {
-        let ends = self.vanished.is_none_or(|vanished| vanished.contains(&sample.key));
+        let ends = self
+            .vanished
+            .is_none_or(|vanished| vanished.contains(&sample.key));
         if !ends || untracked(self.job, sample.timestamp) {
             return Ok(());
         }
-        let point =
-            Point { value: Value::Float(STALE_NAN), time: self.time, start: None, exemplars: &[], metadata: None };
+        let point = Point {
+            value: Value::Float(STALE_NAN),
+            time: self.time,
+            start: None,
+            exemplars: &[],
+            metadata: None,
+        };
         let (writer, here, seen) = (&mut *self.writer, self.here, &mut self.seen);
-        self.mapper.map(sample.name, sample.labels, false, |labels| {
-            let hash = hash(labels);
-            if !here.contains(&hash) && seen.insert(hash) {
-                writer.series(labels, &point);
-            }
-            Ok(())
-        })?;
+        self.mapper
+            .map(sample.name, sample.labels, false, |labels| {
+                let hash = hash(labels);
+                if !here.contains(&hash) && seen.insert(hash) {
+                    writer.series(labels, &point);
+                }
+                Ok(())
+            })?;
         Ok(())
     }
 }

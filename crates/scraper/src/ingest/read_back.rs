@@ -42,17 +42,28 @@ fn fields(mut bytes: &[u8]) -> Vec<(u32, u64, &[u8])> {
 /// Formats each series as one line with its labels, value, time, exemplars and metadata.
 pub(crate) fn read(message: &[u8]) -> Vec<String> {
     let all = fields(message);
-    let symbols: Vec<&str> = all.iter().filter(|f| f.0 == 4).map(|f| std::str::from_utf8(f.2).unwrap()).collect();
+    let symbols: Vec<&str> = all
+        .iter()
+        .filter(|f| f.0 == 4)
+        .map(|f| std::str::from_utf8(f.2).unwrap())
+        .collect();
     assert_eq!(symbols[0], "");
     let refs = |mut bytes: &[u8]| {
         let mut numbers = Vec::new();
         while !bytes.is_empty() {
             let length = bytes.iter().position(|b| *b < 0x80).unwrap() + 1;
-            let number = bytes[..length].iter().rev().fold(0u64, |n, b| n << 7 | u64::from(b & 0x7f));
+            let number = bytes[..length]
+                .iter()
+                .rev()
+                .fold(0u64, |n, b| n << 7 | u64::from(b & 0x7f));
             numbers.push(symbols[number as usize]);
             bytes = &bytes[length..];
         }
-        numbers.chunks(2).map(|pair| format!("{}={}", pair[0], pair[1])).collect::<Vec<_>>().join(",")
+        numbers
+            .chunks(2)
+            .map(|pair| format!("{}={}", pair[0], pair[1]))
+            .collect::<Vec<_>>()
+            .join(",")
     };
     all.iter()
         .filter(|field| field.0 == 5)
@@ -60,13 +71,26 @@ pub(crate) fn read(message: &[u8]) -> Vec<String> {
             let mut line = String::new();
             for (number, _, bytes) in fields(series) {
                 // Labels are a list of numbers.
-                let parts = if number == 1 { Vec::new() } else { fields(bytes) };
-                let get = |wanted: u32| parts.iter().find(|part| part.0 == wanted).map_or(0, |part| part.1);
+                let parts = if number == 1 {
+                    Vec::new()
+                } else {
+                    fields(bytes)
+                };
+                let get = |wanted: u32| {
+                    parts
+                        .iter()
+                        .find(|part| part.0 == wanted)
+                        .map_or(0, |part| part.1)
+                };
                 match number {
                     1 => line += &refs(bytes),
                     2 => {
                         let value = f64::from_bits(get(1));
-                        let value = if get(1) == STALE_NAN.to_bits() { "stale".into() } else { value.to_string() };
+                        let value = if get(1) == STALE_NAN.to_bits() {
+                            "stale".into()
+                        } else {
+                            value.to_string()
+                        };
                         line += &format!(" {value}@{}", get(2) as i64);
                     }
                     3 => {

@@ -31,7 +31,10 @@ pub(crate) fn report(scrape: &Scrape<'_>, facts: &Facts, writer: &mut MessageWri
     ];
     if job.extra_metrics {
         series.extend([
-            ("scrape_timeout_seconds", scrape.target.timeout.as_secs_f64()),
+            (
+                "scrape_timeout_seconds",
+                scrape.target.timeout.as_secs_f64(),
+            ),
             ("scrape_sample_limit", job.limits.samples as f64),
             ("scrape_body_size_bytes", facts.body),
         ]);
@@ -48,9 +51,17 @@ pub(crate) fn end_reports(scrape: &Scrape<'_>, writer: &mut MessageWriter) {
         "scrape_samples_post_metric_relabeling",
         "scrape_series_added",
     ];
-    let extra = ["scrape_timeout_seconds", "scrape_sample_limit", "scrape_body_size_bytes"];
+    let extra = [
+        "scrape_timeout_seconds",
+        "scrape_sample_limit",
+        "scrape_body_size_bytes",
+    ];
     let extra = extra.iter().filter(|_| scrape.job.extra_metrics);
-    let series: Vec<(&str, f64)> = usual.iter().chain(extra).map(|name| (*name, STALE_NAN)).collect();
+    let series: Vec<(&str, f64)> = usual
+        .iter()
+        .chain(extra)
+        .map(|name| (*name, STALE_NAN))
+        .collect();
     write(scrape, &series, writer);
 }
 
@@ -58,7 +69,13 @@ fn write(scrape: &Scrape<'_>, series: &[(&str, f64)], writer: &mut MessageWriter
     let mut mapper = Mapper::new(scrape.job, scrape.target.labels());
     for (name, value) in series {
         let value = Value::Float(*value);
-        let point = Point { value, time: scrape.time, start: None, exemplars: &[], metadata: None };
+        let point = Point {
+            value,
+            time: scrape.time,
+            start: None,
+            exemplars: &[],
+            metadata: None,
+        };
         mapper.report(name, |labels| writer.series(labels, &point));
     }
 }

@@ -1,5 +1,5 @@
-//! OpenMetrics' creation times. They are separate series, `name_created`, that follow their samples. So the parser
-//! looks ahead for them when a metric begins.
+//! OpenMetrics' creation times. They are separate series, `name_created`, that follow their
+//! samples. So the parser looks ahead for them when a metric begins.
 
 use std::collections::HashMap;
 
@@ -20,7 +20,10 @@ pub(super) struct Created {
 
 impl Created {
     pub(super) fn new(any: bool) -> Self {
-        Created { any, times: HashMap::default() }
+        Created {
+            any,
+            times: HashMap::default(),
+        }
     }
 
     /// Clears the times when another metric begins.
@@ -42,18 +45,28 @@ impl Created {
             at = end + 1;
             if let Some(comment) = line.strip_prefix('#') {
                 let comment = comment.trim_start();
-                let about = comment.split_whitespace().nth(1).unwrap_or_default().trim_matches('"');
+                let about = comment
+                    .split_whitespace()
+                    .nth(1)
+                    .unwrap_or_default()
+                    .trim_matches('"');
                 if about != family.name || comment.starts_with("TYPE") {
                     return;
                 }
                 continue;
             }
             let start = line.trim_start_matches(['{', '"']);
-            let after = start.strip_prefix(family.name.as_ref()).and_then(|rest| rest.strip_prefix("_created"));
-            if after.is_none_or(|rest| rest.starts_with(|c: char| c == '_' || c.is_ascii_alphanumeric())) {
+            let after = start
+                .strip_prefix(family.name.as_ref())
+                .and_then(|rest| rest.strip_prefix("_created"));
+            if after.is_none_or(|rest| {
+                rest.starts_with(|c: char| c == '_' || c.is_ascii_alphanumeric())
+            }) {
                 continue;
             }
-            let Ok((_, end)) = series::read(line, &mut labels) else { return };
+            let Ok((_, end)) = series::read(line, &mut labels) else {
+                return;
+            };
             let value = line[end..].split_whitespace().next().unwrap_or_default();
             if number::float(value).is_ok_and(|value| value > 0.0)
                 && let Ok(millis) = seconds(value)
@@ -75,7 +88,9 @@ impl Created {
 
 /// Returns a hash of the labels that a metric's series share, in any order.
 fn hash(labels: &Pairs<'_>) -> u64 {
-    let shared = labels.iter().filter(|(name, _)| name != "le" && name != "quantile");
+    let shared = labels
+        .iter()
+        .filter(|(name, _)| name != "le" && name != "quantile");
     shared.fold(0, |sum: u64, (name, value)| {
         let mut hasher = Xxh3::new();
         hash_pair(&mut hasher, name, value);

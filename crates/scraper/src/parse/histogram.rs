@@ -54,14 +54,19 @@ impl NativeHistogram {
         side(&self.negative) + side(&self.positive)
     }
 
-    /// Halves the resolution by merging pairs of buckets. Returns `None` at the lowest resolution, or if the spans do
-    /// not match the buckets.
+    /// Halves the resolution by merging pairs of buckets. Returns `None` at the lowest resolution,
+    /// or if the spans do not match the buckets.
     pub(crate) fn coarser(&self) -> Option<NativeHistogram> {
         if !(-3..=8).contains(&self.schema) {
             return None;
         }
         let (negative, positive) = (self.negative.coarser()?, self.positive.coarser()?);
-        Some(NativeHistogram { schema: self.schema - 1, negative, positive, ..self.clone() })
+        Some(NativeHistogram {
+            schema: self.schema - 1,
+            negative,
+            positive,
+            ..self.clone()
+        })
     }
 
     /// Clears the contents, and keeps the allocated memory.
@@ -71,14 +76,25 @@ impl NativeHistogram {
             side.deltas.clear();
             side.counts.clear();
         }
-        let (negative, positive) = (std::mem::take(&mut self.negative), std::mem::take(&mut self.positive));
-        *self = NativeHistogram { negative, positive, ..Default::default() };
+        let (negative, positive) = (
+            std::mem::take(&mut self.negative),
+            std::mem::take(&mut self.positive),
+        );
+        *self = NativeHistogram {
+            negative,
+            positive,
+            ..Default::default()
+        };
     }
 }
 
 impl Buckets {
     fn coarser(&self) -> Option<Buckets> {
-        let length: u64 = self.spans.iter().map(|(_, length)| u64::from(*length)).sum();
+        let length: u64 = self
+            .spans
+            .iter()
+            .map(|(_, length)| u64::from(*length))
+            .sum();
         if length != self.deltas.len().max(self.counts.len()) as u64 {
             return None;
         }
@@ -103,7 +119,9 @@ impl Buckets {
                 }
                 next = place + 1;
                 wholes.push(0);
-                coarser.counts.extend((!self.counts.is_empty()).then_some(0.0));
+                coarser
+                    .counts
+                    .extend((!self.counts.is_empty()).then_some(0.0));
             }
             if let (Some(delta), Some(sum)) = (self.deltas.get(at), wholes.last_mut()) {
                 whole = whole.checked_add(*delta)?;
@@ -115,7 +133,11 @@ impl Buckets {
         }
         if !self.deltas.is_empty() {
             let before = std::iter::once(0).chain(wholes.iter().copied());
-            coarser.deltas = wholes.iter().zip(before).map(|(whole, before)| whole.wrapping_sub(before)).collect();
+            coarser.deltas = wholes
+                .iter()
+                .zip(before)
+                .map(|(whole, before)| whole.wrapping_sub(before))
+                .collect();
         }
         Some(coarser)
     }
@@ -130,20 +152,54 @@ mod tests {
         let fine = NativeHistogram {
             schema: 2,
             // The indexes 1, 2, 3, 6 and 7 become 1, 1, 2, 3 and 4.
-            positive: Buckets { spans: vec![(1, 3), (2, 2)], deltas: vec![5, -3, 1, 4, -6], counts: vec![] },
+            positive: Buckets {
+                spans: vec![(1, 3), (2, 2)],
+                deltas: vec![5, -3, 1, 4, -6],
+                counts: vec![],
+            },
             // The indexes -3, -2 and 0 become -1, -1 and 0.
-            negative: Buckets { spans: vec![(-3, 2), (1, 1)], deltas: vec![], counts: vec![1.5, 2.0, 4.0] },
+            negative: Buckets {
+                spans: vec![(-3, 2), (1, 1)],
+                deltas: vec![],
+                counts: vec![1.5, 2.0, 4.0],
+            },
             ..Default::default()
         };
         let coarser = fine.coarser().unwrap();
         assert_eq!(coarser.schema, 1);
         // The merged buckets hold 5 + 2, 3, 7 and 1 observations.
-        let positive = Buckets { spans: vec![(1, 4)], deltas: vec![7, -4, 4, -6], counts: vec![] };
+        let positive = Buckets {
+            spans: vec![(1, 4)],
+            deltas: vec![7, -4, 4, -6],
+            counts: vec![],
+        };
         assert_eq!(coarser.positive, positive);
-        let negative = Buckets { spans: vec![(-1, 2)], deltas: vec![], counts: vec![3.5, 4.0] };
+        let negative = Buckets {
+            spans: vec![(-1, 2)],
+            deltas: vec![],
+            counts: vec![3.5, 4.0],
+        };
         assert_eq!(coarser.negative, negative);
-        assert_eq!(NativeHistogram { schema: -4, ..fine.clone() }.coarser(), None, "it is the coarsest");
-        let broken = Buckets { spans: vec![(0, 4_000_000_000)], ..fine.positive.clone() };
-        assert_eq!(NativeHistogram { positive: broken, ..fine }.coarser(), None);
+        assert_eq!(
+            NativeHistogram {
+                schema: -4,
+                ..fine.clone()
+            }
+            .coarser(),
+            None,
+            "it is the coarsest"
+        );
+        let broken = Buckets {
+            spans: vec![(0, 4_000_000_000)],
+            ..fine.positive.clone()
+        };
+        assert_eq!(
+            NativeHistogram {
+                positive: broken,
+                ..fine
+            }
+            .coarser(),
+            None
+        );
     }
 }

@@ -32,7 +32,8 @@ impl<'b> Fields<'b> {
             return Ok(None);
         }
         let tag = self.varint()?;
-        let number = u32::try_from(tag >> 3).map_err(|_| "a field has an invalid number".to_owned())?;
+        let number =
+            u32::try_from(tag >> 3).map_err(|_| "a field has an invalid number".to_owned())?;
         Ok(Some(match tag & 7 {
             0 => Field::Varint(number, self.varint()?),
             1 => Field::Fixed64(number, self.fixed64()?),
@@ -59,7 +60,9 @@ impl<'b> Fields<'b> {
 
     pub(super) fn fixed64(&mut self) -> Result<u64, String> {
         let bytes = self.take(8)?;
-        Ok(bytes.first_chunk::<8>().map_or(0, |bytes| u64::from_le_bytes(*bytes)))
+        Ok(bytes
+            .first_chunk::<8>()
+            .map_or(0, |bytes| u64::from_le_bytes(*bytes)))
     }
 
     /// Reads length-prefixed bytes.
@@ -70,7 +73,10 @@ impl<'b> Fields<'b> {
 
     fn take(&mut self, length: usize) -> Result<&'b [u8], String> {
         if length > self.rest.len() {
-            return Err(format!("it is cut short: {length} bytes are announced, {} are left", self.rest.len()));
+            return Err(format!(
+                "it is cut short: {length} bytes are announced, {} are left",
+                self.rest.len()
+            ));
         }
         let (taken, rest) = self.rest.split_at(length);
         self.rest = rest;
@@ -80,7 +86,9 @@ impl<'b> Fields<'b> {
 
 /// Decodes a string field.
 pub(super) fn text(bytes: &[u8]) -> Result<Cow<'_, str>, String> {
-    simdutf8::basic::from_utf8(bytes).map(Cow::Borrowed).map_err(|_| "a text is not UTF-8".to_owned())
+    simdutf8::basic::from_utf8(bytes)
+        .map(Cow::Borrowed)
+        .map_err(|_| "a text is not UTF-8".to_owned())
 }
 
 /// Reads a zigzag-coded number.
@@ -99,5 +107,7 @@ pub(super) fn timestamp(bytes: &[u8]) -> Result<i64, String> {
             _ => {}
         }
     }
-    Ok(seconds.saturating_mul(1000).saturating_add(nanos / 1_000_000))
+    Ok(seconds
+        .saturating_mul(1000)
+        .saturating_add(nanos / 1_000_000))
 }

@@ -161,7 +161,9 @@ pub fn parse<'b>(
 ) -> Result<(), ParseError> {
     match format {
         Format::Protobuf => protobuf::parse(body, wanted, receiver),
-        Format::Text | Format::OpenMetrics => text::parse(body, format == Format::OpenMetrics, receiver),
+        Format::Text | Format::OpenMetrics => {
+            text::parse(body, format == Format::OpenMetrics, receiver)
+        }
     }
 }
 

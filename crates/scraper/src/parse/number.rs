@@ -10,7 +10,10 @@ pub(super) fn float(text: &str) -> Result<f64, String> {
     let bytes = text.as_bytes();
     // Most values are short whole numbers.
     if (1..=15).contains(&bytes.len()) && bytes.iter().all(u8::is_ascii_digit) {
-        return Ok(bytes.iter().fold(0u64, |number, digit| number * 10 + u64::from(digit - b'0')) as f64);
+        return Ok(bytes
+            .iter()
+            .fold(0u64, |number, digit| number * 10 + u64::from(digit - b'0'))
+            as f64);
     }
     match text.parse::<f64>() {
         Ok(number) if number.is_nan() => Ok(NORMAL_NAN),
@@ -19,14 +22,18 @@ pub(super) fn float(text: &str) -> Result<f64, String> {
     }
 }
 
-/// Formats a float for an OpenMetrics label. It uses the shortest form of Go's format `g`, and adds `.0` to whole
-/// numbers.
+/// Formats a float for an OpenMetrics label. It uses the shortest form of Go's format `g`, and adds
+/// `.0` to whole numbers.
 pub(crate) fn go_float(number: f64) -> String {
     if number.is_nan() {
         return "NaN".into();
     }
     if number.is_infinite() {
-        return if number > 0.0 { "+Inf".into() } else { "-Inf".into() };
+        return if number > 0.0 {
+            "+Inf".into()
+        } else {
+            "-Inf".into()
+        };
     }
     let shortest = format!("{number:e}");
     let (digits, exponent) = shortest.split_once('e').unwrap_or((&shortest, "0"));
@@ -36,7 +43,11 @@ pub(crate) fn go_float(number: f64) -> String {
         return format!("{digits}e{sign}{:02}", exponent.abs());
     }
     let plain = number.to_string();
-    if plain.contains('.') { plain } else { plain + ".0" }
+    if plain.contains('.') {
+        plain
+    } else {
+        plain + ".0"
+    }
 }
 
 /// Returns the value of a label `le` or `quantile`, in the form that all formats share.
@@ -55,7 +66,9 @@ fn is_canonical(text: &[u8]) -> bool {
     if text == b"+Inf" {
         return true;
     }
-    let Some(dot) = memchr::memchr(b'.', text) else { return false };
+    let Some(dot) = memchr::memchr(b'.', text) else {
+        return false;
+    };
     let (whole, fraction) = (&text[..dot], &text[dot + 1..]);
     let digits = |part: &[u8]| part.iter().all(u8::is_ascii_digit);
     (1..=6).contains(&whole.len())
@@ -92,9 +105,14 @@ mod tests {
             assert_eq!(go_float(number), text);
             assert_eq!(bound(text.into()), text, "it is in that form already");
         }
-        for (given, text) in
-            [("1", "1.0"), ("0.50", "0.5"), ("1e6", "1e+06"), ("00.5", "0.5"), ("x", "x"), ("Inf", "+Inf")]
-        {
+        for (given, text) in [
+            ("1", "1.0"),
+            ("0.50", "0.5"),
+            ("1e6", "1e+06"),
+            ("00.5", "0.5"),
+            ("x", "x"),
+            ("Inf", "+Inf"),
+        ] {
             assert_eq!(bound(given.into()), text);
         }
     }
@@ -102,7 +120,20 @@ mod tests {
     #[test]
     fn canonical_is_what_is_written_again_the_same() {
         for whole in ["0", "1", "10", "01", "999999", "1000000"] {
-            for fraction in ["0", "00", "5", "50", "05", "0001", "00001", "000", "001", "12345678", "123456789", ""] {
+            for fraction in [
+                "0",
+                "00",
+                "5",
+                "50",
+                "05",
+                "0001",
+                "00001",
+                "000",
+                "001",
+                "12345678",
+                "123456789",
+                "",
+            ] {
                 let text = format!("{whole}.{fraction}");
                 if is_canonical(text.as_bytes()) {
                     assert_eq!(go_float(text.parse().unwrap()), text);
@@ -113,7 +144,13 @@ mod tests {
 
     #[test]
     fn values() {
-        for (text, value) in [("7", 7.0), ("+5", 5.0), ("-0.5", -0.5), ("1e3", 1000.0), ("+Inf", f64::INFINITY)] {
+        for (text, value) in [
+            ("7", 7.0),
+            ("+5", 5.0),
+            ("-0.5", -0.5),
+            ("1e3", 1000.0),
+            ("+Inf", f64::INFINITY),
+        ] {
             assert_eq!(float(text), Ok(value), "{text}");
         }
         assert_eq!(float("NaN").map(f64::to_bits), Ok(NORMAL_NAN.to_bits()));

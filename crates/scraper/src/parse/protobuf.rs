@@ -1,5 +1,5 @@
-//! Prometheus' protobuf format: `io.prometheus.client.MetricFamily`, each after its length (the numbers of its fields
-//! are those of client_model's metrics.proto).
+//! Prometheus' protobuf format: `io.prometheus.client.MetricFamily`, each after its length (the
+//! numbers of its fields are those of client_model's metrics.proto).
 
 use std::borrow::Cow;
 
@@ -10,14 +10,25 @@ use super::message::{Field, Fields, text, timestamp, zigzag};
 use super::{Exemplar, Family, Kind, Pairs, ParseError, Receiver, Sample, Value, Wanted, go_float};
 
 /// Parses a body.
-pub(super) fn parse<'b>(body: &'b [u8], wanted: Wanted, receiver: &mut impl Receiver<'b>) -> Result<(), ParseError> {
+pub(super) fn parse<'b>(
+    body: &'b [u8],
+    wanted: Wanted,
+    receiver: &mut impl Receiver<'b>,
+) -> Result<(), ParseError> {
     let mut families = Fields::new(body);
-    let mut walk = Walk { wanted, family: Family::default(), metric: Metric::default(), series: String::new() };
+    let mut walk = Walk {
+        wanted,
+        family: Family::default(),
+        metric: Metric::default(),
+        series: String::new(),
+    };
     let mut number = 0;
     while !families.is_empty() {
         number += 1;
         walk.family = Family::default();
-        let done = families.bytes().and_then(|bytes| walk.family(bytes, receiver));
+        let done = families
+            .bytes()
+            .and_then(|bytes| walk.family(bytes, receiver));
         done.map_err(|message| ParseError {
             place: match walk.family.name.as_ref() {
                 "" => format!("metric family {number}"),
@@ -63,8 +74,14 @@ struct Bucket<'b> {
 }
 
 /// The types of metrics.proto.
-const KINDS: [Kind; 6] =
-    [Kind::Counter, Kind::Gauge, Kind::Summary, Kind::Unknown, Kind::Histogram, Kind::GaugeHistogram];
+const KINDS: [Kind; 6] = [
+    Kind::Counter,
+    Kind::Gauge,
+    Kind::Summary,
+    Kind::Unknown,
+    Kind::Histogram,
+    Kind::GaugeHistogram,
+];
 
 impl<'b> Walk<'b> {
     fn family(&mut self, bytes: &'b [u8], receiver: &mut impl Receiver<'b>) -> Result<(), String> {
@@ -78,7 +95,8 @@ impl<'b> Walk<'b> {
                 Field::Bytes(5, unit) => self.family.unit = text(unit)?,
                 Field::Varint(3, kind) => {
                     let known = usize::try_from(kind).ok().and_then(|kind| KINDS.get(kind));
-                    self.family.kind = *known.ok_or_else(|| format!("{kind} is no type of metrics"))?;
+                    self.family.kind =
+                        *known.ok_or_else(|| format!("{kind} is no type of metrics"))?;
                 }
                 _ => {}
             }
@@ -102,7 +120,10 @@ impl<'b> Walk<'b> {
             Kind::Summary => self.summary(receiver),
             Kind::Histogram | Kind::GaugeHistogram => self.histogram(receiver),
             _ => {
-                let value = self.metric.value.ok_or("a metric has no value of its type")?;
+                let value = self
+                    .metric
+                    .value
+                    .ok_or("a metric has no value of its type")?;
                 let exemplars = std::mem::take(&mut self.metric.exemplars);
                 self.emit("", None, Value::Float(value), &exemplars, receiver)
             }
@@ -112,7 +133,13 @@ impl<'b> Walk<'b> {
     fn summary(&mut self, receiver: &mut impl Receiver<'b>) -> Result<(), String> {
         self.totals(receiver)?;
         for (quantile, value) in std::mem::take(&mut self.metric.quantiles) {
-            self.emit("", Some(("quantile", quantile)), Value::Float(value), &[], receiver)?;
+            self.emit(
+                "",
+                Some(("quantile", quantile)),
+                Value::Float(value),
+                &[],
+                receiver,
+            )?;
         }
         Ok(())
     }
@@ -148,7 +175,13 @@ impl<'b> Walk<'b> {
         for bucket in &buckets {
             infinite |= bucket.bound == f64::INFINITY;
             let exemplar = bucket.exemplar.as_slice();
-            self.emit("_bucket", Some(("le", bucket.bound)), Value::Float(bucket.count), exemplar, receiver)?;
+            self.emit(
+                "_bucket",
+                Some(("le", bucket.bound)),
+                Value::Float(bucket.count),
+                exemplar,
+                receiver,
+            )?;
         }
         if !infinite {
             let count = Value::Float(float(self.metric.count.unwrap_or_default()));
@@ -177,11 +210,20 @@ impl<'b> Walk<'b> {
         if let Some((label, bound)) = bound {
             let bound = go_float(bound);
             key = xxh3_64_with_seed(bound.as_bytes(), key);
-            self.metric.labels.push((Cow::Borrowed(label), Cow::Owned(bound)));
+            self.metric
+                .labels
+                .push((Cow::Borrowed(label), Cow::Owned(bound)));
         }
         let (timestamp, start) = (self.metric.timestamp, self.metric.start);
-        let sample =
-            Sample { key, name: &self.series, labels: &self.metric.labels, value, timestamp, start, exemplars };
+        let sample = Sample {
+            key,
+            name: &self.series,
+            labels: &self.metric.labels,
+            value,
+            timestamp,
+            start,
+            exemplars,
+        };
         let done = receiver.sample(&sample);
         self.metric.labels.truncate(count);
         done
@@ -259,14 +301,20 @@ impl<'b> Metric<'b> {
         let native = &mut self.native;
         while let Some(field) = fields.next()? {
             match field {
-                Field::Varint(1, count) => self.count = Some(self.count.unwrap_or(Count::Int(count))),
+                Field::Varint(1, count) => {
+                    self.count = Some(self.count.unwrap_or(Count::Int(count)))
+                }
                 Field::Fixed64(2, bits) => self.sum = f64::from_bits(bits),
                 Field::Bytes(3, bytes) => self.buckets.push(bucket(bytes)?),
-                Field::Fixed64(4, bits) if bits != 0 => self.count = Some(Count::Float(f64::from_bits(bits))),
+                Field::Fixed64(4, bits) if bits != 0 => {
+                    self.count = Some(Count::Float(f64::from_bits(bits)))
+                }
                 Field::Varint(5, schema) => native.schema = zigzag(schema) as i32,
                 Field::Fixed64(6, bits) => native.zero_threshold = f64::from_bits(bits),
                 Field::Varint(7, count) if count > 0 => native.zero_count = Count::Int(count),
-                Field::Fixed64(8, bits) if bits != 0 => native.zero_count = Count::Float(f64::from_bits(bits)),
+                Field::Fixed64(8, bits) if bits != 0 => {
+                    native.zero_count = Count::Float(f64::from_bits(bits))
+                }
                 Field::Bytes(9, bytes) => native.negative.spans.push(span(bytes)?),
                 Field::Bytes(10, bytes) => deltas(bytes, &mut native.negative)?,
                 Field::Varint(10, delta) => native.negative.deltas.push(zigzag(delta)),
@@ -282,7 +330,8 @@ impl<'b> Metric<'b> {
                 _ => {}
             }
         }
-        // An empty native histogram has an empty span, or a threshold, to distinguish it from a classic one.
+        // An empty native histogram has an empty span, or a threshold, to distinguish it from a
+        // classic one.
         let spans = !native.positive.spans.is_empty() || !native.negative.spans.is_empty();
         self.is_native = spans || native.zero_threshold > 0.0 || float(native.zero_count) > 0.0;
         if matches!(self.count, Some(Count::Float(_))) && native.zero_count == Count::Int(0) {
@@ -323,7 +372,11 @@ fn exemplar(bytes: &[u8]) -> Result<Exemplar<'_>, String> {
 }
 
 fn bucket(bytes: &[u8]) -> Result<Bucket<'_>, String> {
-    let mut bucket = Bucket { bound: 0.0, count: 0.0, exemplar: None };
+    let mut bucket = Bucket {
+        bound: 0.0,
+        count: 0.0,
+        exemplar: None,
+    };
     let mut fields = Fields::new(bytes);
     while let Some(field) = fields.next()? {
         match field {

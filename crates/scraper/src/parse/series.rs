@@ -1,4 +1,5 @@
-//! A series as both text formats write it: `name{label="value"}`, or `{"name",label="value"}` for names in UTF-8.
+//! A series as both text formats write it: `name{label="value"}`, or `{"name",label="value"}` for
+//! names in UTF-8.
 
 use std::borrow::Cow;
 
@@ -7,14 +8,20 @@ use memchr::memchr2;
 use super::Pairs;
 
 /// Reads a series at the start of a line. Returns the name, and where the rest of the line begins.
-pub(super) fn read<'b>(line: &'b str, labels: &mut Pairs<'b>) -> Result<(Cow<'b, str>, usize), String> {
+pub(super) fn read<'b>(
+    line: &'b str,
+    labels: &mut Pairs<'b>,
+) -> Result<(Cow<'b, str>, usize), String> {
     labels.clear();
     let bytes = line.as_bytes();
     let end = name_end(bytes, 0, true);
     let at = skip_blank(bytes, end);
     if bytes.get(at) != Some(&b'{') {
         return match end {
-            0 => Err(format!("{} where a metric's name is expected", shown(line, 0))),
+            0 => Err(format!(
+                "{} where a metric's name is expected",
+                shown(line, 0)
+            )),
             end => Ok((Cow::Borrowed(&line[..end]), end)),
         };
     }
@@ -27,7 +34,8 @@ pub(super) fn read<'b>(line: &'b str, labels: &mut Pairs<'b>) -> Result<(Cow<'b,
     }
 }
 
-/// Parses the braces that open at `at`. Returns the metric name, if they contain it, and the offset after them.
+/// Parses the braces that open at `at`. Returns the metric name, if they contain it, and the offset
+/// after them.
 pub(super) fn braces<'b>(
     line: &'b str,
     at: usize,
@@ -55,7 +63,10 @@ pub(super) fn braces<'b>(
             _ => {
                 let end = name_end(bytes, at, false);
                 if end == at {
-                    return Err(format!("{} where a label's name or }} is expected", shown(line, at)));
+                    return Err(format!(
+                        "{} where a label's name or }} is expected",
+                        shown(line, at)
+                    ));
                 }
                 let name = Cow::Borrowed(&line[at..end]);
                 at = skip_blank(bytes, end);
@@ -63,11 +74,17 @@ pub(super) fn braces<'b>(
             }
         };
         if bytes.get(at) != Some(&b'=') {
-            return Err(format!("{} where = is expected, after the label {name:?}", shown(line, at)));
+            return Err(format!(
+                "{} where = is expected, after the label {name:?}",
+                shown(line, at)
+            ));
         }
         at = skip_blank(bytes, at + 1);
         if bytes.get(at) != Some(&b'"') {
-            return Err(format!("{} where the value of {name:?} is expected, in double quotes", shown(line, at)));
+            return Err(format!(
+                "{} where the value of {name:?} is expected, in double quotes",
+                shown(line, at)
+            ));
         }
         let (value, end) = quoted(line, at)?;
         labels.push((name, value));
@@ -80,7 +97,10 @@ fn separator(line: &str, at: usize) -> Result<usize, String> {
     match line.as_bytes().get(at) {
         Some(b',') => Ok(at + 1),
         Some(b'}' | b'"' | b'_' | b'a'..=b'z' | b'A'..=b'Z') => Ok(at),
-        _ => Err(format!("{} where a comma or }} is expected", shown(line, at))),
+        _ => Err(format!(
+            "{} where a comma or }} is expected",
+            shown(line, at)
+        )),
     }
 }
 
@@ -104,7 +124,14 @@ pub(super) fn quoted(line: &str, at: usize) -> Result<(Cow<'_, str>, usize), Str
         }
     }
     let text = &line[start..end];
-    Ok((if escaped { Cow::Owned(unescape(text)) } else { Cow::Borrowed(text) }, end + 1))
+    Ok((
+        if escaped {
+            Cow::Owned(unescape(text))
+        } else {
+            Cow::Borrowed(text)
+        },
+        end + 1,
+    ))
 }
 
 /// Unescapes `\\`, `\"` and `\n`. Other backslashes stay.
@@ -126,7 +153,8 @@ pub(super) fn unescape(text: &str) -> String {
     plain
 }
 
-/// Returns the end of the name that begins at `at`. A name has ASCII letters, digits, `_`, and for metrics `:`.
+/// Returns the end of the name that begins at `at`. A name has ASCII letters, digits, `_`, and for
+/// metrics `:`.
 #[inline]
 pub(super) fn name_end(bytes: &[u8], at: usize, colon: bool) -> usize {
     let is_start = |byte: u8| byte.is_ascii_alphabetic() || byte == b'_' || (colon && byte == b':');

@@ -1,6 +1,6 @@
-//! Prometheus' text format and OpenMetrics'. They differ in their comments, in how times are written, and in that
-//! OpenMetrics has units, exemplars, creation times and an end. The text format is read as leniently as Prometheus
-//! reads it.
+//! Prometheus' text format and OpenMetrics'. They differ in their comments, in how times are
+//! written, and in that OpenMetrics has units, exemplars, creation times and an end. The text
+//! format is read as leniently as Prometheus reads it.
 
 use std::borrow::Cow;
 
@@ -26,7 +26,11 @@ struct Parser<'b> {
 }
 
 /// Parses a body; `open` says that it is OpenMetrics.
-pub(super) fn parse<'b>(body: &'b [u8], open: bool, receiver: &mut impl Receiver<'b>) -> Result<(), ParseError> {
+pub(super) fn parse<'b>(
+    body: &'b [u8],
+    open: bool,
+    receiver: &mut impl Receiver<'b>,
+) -> Result<(), ParseError> {
     let created = Created::new(open && memchr::memmem::find(body, b"_created").is_some());
     let mut parser = Parser {
         text: "",
@@ -40,7 +44,10 @@ pub(super) fn parse<'b>(body: &'b [u8], open: bool, receiver: &mut impl Receiver
     };
     let mut at = 0;
     while at < body.len() {
-        let fail = |message| ParseError { place: line_of(body, at), message };
+        let fail = |message| ParseError {
+            place: line_of(body, at),
+            message,
+        };
         if parser.text.is_empty() {
             parser.text = utf8_lines(&body[at..]);
         }
@@ -62,7 +69,10 @@ pub(super) fn parse<'b>(body: &'b [u8], open: bool, receiver: &mut impl Receiver
     parser.tell(receiver);
     if open {
         let place = line_of(body, body.len());
-        return Err(ParseError { place, message: "# EOF is missing: the body is cut short".into() });
+        return Err(ParseError {
+            place,
+            message: "# EOF is missing: the body is cut short".into(),
+        });
     }
     Ok(())
 }
@@ -81,16 +91,26 @@ fn line_end(bytes: &[u8], from: usize) -> usize {
 
 /// Returns whether a line of the text format is a comment without a meaning.
 fn is_remark(line: &[u8]) -> bool {
-    let Some(text) = line[skip_blank(line, 0)..].strip_prefix(b"#") else { return false };
+    let Some(text) = line[skip_blank(line, 0)..].strip_prefix(b"#") else {
+        return false;
+    };
     let at = skip_blank(text, 0);
-    at == 0 || !matches!(text.get(at..at + 5), Some(b"HELP " | b"HELP\t" | b"TYPE " | b"TYPE\t"))
+    at == 0
+        || !matches!(
+            text.get(at..at + 5),
+            Some(b"HELP " | b"HELP\t" | b"TYPE " | b"TYPE\t")
+        )
 }
 
 impl<'b> Parser<'b> {
     /// Parses the current line. Returns true if it ends the body.
     fn line(&mut self, receiver: &mut impl Receiver<'b>) -> Result<bool, String> {
         let line = &self.text[..self.end];
-        let start = if self.open { 0 } else { skip_blank(line.as_bytes(), 0) };
+        let start = if self.open {
+            0
+        } else {
+            skip_blank(line.as_bytes(), 0)
+        };
         match line.as_bytes().get(start) {
             None if self.open => Err("an empty line, which OpenMetrics has not".into()),
             None => Ok(false),
@@ -128,7 +148,10 @@ impl<'b> Parser<'b> {
         } else {
             let end = series::name_end(rest.as_bytes(), 0, true);
             if end == 0 {
-                return Err(format!("{} where a metric's name is expected", series::shown(rest, 0)));
+                return Err(format!(
+                    "{} where a metric's name is expected",
+                    series::shown(rest, 0)
+                ));
             }
             (Cow::Borrowed(&rest[..end]), &rest[end..])
         };
@@ -140,7 +163,10 @@ impl<'b> Parser<'b> {
         }
         if self.family.name != name {
             self.tell(receiver);
-            self.family = Family { name, ..Default::default() };
+            self.family = Family {
+                name,
+                ..Default::default()
+            };
             self.created.clear();
         }
         self.untold = true;
@@ -154,16 +180,23 @@ impl<'b> Parser<'b> {
                 };
             }
             "UNIT" => {
-                let named = self.family.name.strip_suffix(rest).is_some_and(|name| name.ends_with('_'));
+                let named = self
+                    .family
+                    .name
+                    .strip_suffix(rest)
+                    .is_some_and(|name| name.ends_with('_'));
                 if !rest.is_empty() && !named {
                     let name = &self.family.name;
-                    return Err(format!("the metric {name:?} does not end with its unit, {rest:?}"));
+                    return Err(format!(
+                        "the metric {name:?} does not end with its unit, {rest:?}"
+                    ));
                 }
                 self.family.unit = Cow::Borrowed(rest);
             }
             _ => {
                 let kind = rest.trim_end_matches([' ', '\t']);
-                self.family.kind = Kind::parse(kind).ok_or_else(|| format!("{kind:?} is no type of metrics"))?;
+                self.family.kind =
+                    Kind::parse(kind).ok_or_else(|| format!("{kind:?} is no type of metrics"))?;
                 let rest = self.text.get(self.end + 1..).unwrap_or_default();
                 self.created.look_ahead(&self.family, rest);
             }
@@ -198,7 +231,13 @@ impl<'b> Parser<'b> {
         match time {
             "" => {}
             "#" if self.open => at -= 1,
-            time => timestamp = Some(if self.open { seconds(time)? } else { millis(time)? }),
+            time => {
+                timestamp = Some(if self.open {
+                    seconds(time)?
+                } else {
+                    millis(time)?
+                })
+            }
         }
         let at = skip_blank(bytes, at);
         self.exemplars.clear();
@@ -209,7 +248,10 @@ impl<'b> Parser<'b> {
             self.exemplar(line, at + 1)?;
         }
         // A series of another metric may follow without a comment.
-        let start = self.created.of(&self.labels).filter(|_| name.starts_with(self.family.name.as_ref()));
+        let start = self
+            .created
+            .of(&self.labels)
+            .filter(|_| name.starts_with(self.family.name.as_ref()));
         receiver.sample(&Sample {
             key,
             name: &name,
@@ -238,7 +280,10 @@ impl<'b> Parser<'b> {
         let bytes = line.as_bytes();
         let at = skip_blank(bytes, at);
         if bytes.get(at) != Some(&b'{') {
-            return Err(format!("{} where an exemplar's labels are expected", series::shown(line, at)));
+            return Err(format!(
+                "{} where an exemplar's labels are expected",
+                series::shown(line, at)
+            ));
         }
         let mut exemplar = Exemplar::default();
         let (name, at) = series::braces(line, at, &mut exemplar.labels)?;
@@ -263,13 +308,18 @@ impl<'b> Parser<'b> {
 /// Returns the text up to the next blank, and the blank's offset.
 fn token(line: &str, at: usize) -> (&str, usize) {
     let rest = &line.as_bytes()[at..];
-    let end = at + rest.iter().position(|byte| matches!(byte, b' ' | b'\t')).unwrap_or(rest.len());
+    let end = at
+        + rest
+            .iter()
+            .position(|byte| matches!(byte, b' ' | b'\t'))
+            .unwrap_or(rest.len());
     (&line[at..end], end)
 }
 
 /// Parses a timestamp of the text format, which is in milliseconds.
 fn millis(text: &str) -> Result<i64, String> {
-    text.parse().map_err(|_| format!("{text:?} is no timestamp in milliseconds"))
+    text.parse()
+        .map_err(|_| format!("{text:?} is no timestamp in milliseconds"))
 }
 
 /// Parses an OpenMetrics time in seconds, and returns milliseconds.

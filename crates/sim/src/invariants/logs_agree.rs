@@ -1,4 +1,5 @@
-//! If two replicas of a log have both applied a position, they must hold the same entry at that position.
+//! If two replicas of a log have both applied a position, they must hold the same entry at that
+//! position.
 
 use std::collections::BTreeMap;
 
@@ -11,18 +12,29 @@ use crate::world::World;
 pub async fn check(world: &World) {
     let mut known: BTreeMap<(String, u64), (NodeId, Bytes)> = BTreeMap::new();
     for name in world.all_names() {
-        let Some(host) = world.network.servers(&name).and_then(|servers| servers.host()) else { continue };
+        let Some(host) = world
+            .network
+            .servers(&name)
+            .and_then(|servers| servers.host())
+        else {
+            continue;
+        };
         for group in host.groups() {
             let mut next = 0;
             loop {
                 let entries = match group.read_from(next, 1 << 20).await {
                     Ok(entries) => entries,
                     Err(error) => {
-                        world.trace.line(format!("the log {} of {name} was not compared: {error}", group.name()));
+                        world.trace.line(format!(
+                            "the log {} of {name} was not compared: {error}",
+                            group.name()
+                        ));
                         break;
                     }
                 };
-                let Some((last, _)) = entries.last() else { break };
+                let Some((last, _)) = entries.last() else {
+                    break;
+                };
                 next = last + 1;
                 for (position, bytes) in entries {
                     let place = (group.name().to_owned(), position);

@@ -9,7 +9,8 @@ use bonghwa_seam as seam;
 use crate::roles::Role;
 use crate::world::World;
 
-/// How long the meta nodes may take to reach the same catalog version once the catalog stops changing.
+/// How long the meta nodes may take to reach the same catalog version once the catalog stops
+/// changing.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Waits until all meta nodes reach the same version, and compares them. Returns the catalog.
@@ -17,15 +18,23 @@ pub async fn check(world: &Arc<World>) -> Option<Catalog> {
     let same = seam::timeout(PATIENCE, async {
         loop {
             let catalogs = catalogs(world);
-            let versions: Vec<u64> = catalogs.iter().map(|(_, catalog)| catalog.version()).collect();
-            if versions.len() == world.names(Role::Meta).len() && versions.windows(2).all(|v| v[0] == v[1]) {
+            let versions: Vec<u64> = catalogs
+                .iter()
+                .map(|(_, catalog)| catalog.version())
+                .collect();
+            if versions.len() == world.names(Role::Meta).len()
+                && versions.windows(2).all(|v| v[0] == v[1])
+            {
                 return catalogs;
             }
             seam::sleep(Duration::from_millis(100)).await;
         }
     });
     let Ok(catalogs) = same.await else {
-        let versions: Vec<String> = catalogs(world).iter().map(|(n, c)| format!("{n} at {}", c.version())).collect();
+        let versions: Vec<String> = catalogs(world)
+            .iter()
+            .map(|(n, c)| format!("{n} at {}", c.version()))
+            .collect();
         world.violation(format!("meta nodes stay apart: {}", versions.join(", ")));
         return None;
     };
@@ -44,7 +53,14 @@ pub async fn check(world: &Arc<World>) -> Option<Catalog> {
 
 fn catalogs(world: &World) -> Vec<(String, Catalog)> {
     let metas = world.names(Role::Meta).into_iter();
-    metas.filter_map(|name| Some((name.clone(), world.network.servers(&name)?.meta_node()?.catalog()))).collect()
+    metas
+        .filter_map(|name| {
+            Some((
+                name.clone(),
+                world.network.servers(&name)?.meta_node()?.catalog(),
+            ))
+        })
+        .collect()
 }
 
 /// Returns the whole catalog as text, for comparison.

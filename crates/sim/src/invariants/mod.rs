@@ -1,4 +1,5 @@
-//! The invariants, one per file. Each checks the cluster from outside, and reports failures with `World::violation`.
+//! The invariants, one per file. Each checks the cluster from outside, and reports failures with
+//! `World::violation`.
 
 pub mod catalog_and_objects;
 pub mod exactly_once;

@@ -1,4 +1,5 @@
-//! After the faults have ended, every distributor must accept every signal, and every querier must answer.
+//! After the faults have ended, every distributor must accept every signal, and every querier must
+//! answer.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,16 +18,23 @@ const PATIENCE: Duration = Duration::from_secs(120);
 /// Writes to every distributor and queries every querier, retrying until all succeed.
 pub async fn check(world: &Arc<World>, generator: &mut Generator) {
     for signal in Signal::ALL {
-        until(world, &format!("no batch of {} is taken", signal.table()), || {
-            let batch = generator.batch(signal, 1);
-            async move { workload::send_one(world, &batch).await }
-        })
+        until(
+            world,
+            &format!("no batch of {} is taken", signal.table()),
+            || {
+                let batch = generator.batch(signal, 1);
+                async move { workload::send_one(world, &batch).await }
+            },
+        )
         .await;
     }
     for querier in world.names(Role::Front) {
         for signal in Signal::ALL {
             let what = format!("{querier} answers no query of {}", signal.table());
-            until(world, &what, || exactly_once::check(world, &querier, signal, false)).await;
+            until(world, &what, || {
+                exactly_once::check(world, &querier, signal, false)
+            })
+            .await;
         }
     }
 }
@@ -44,6 +52,8 @@ where
     })
     .await;
     if served.is_err() {
-        world.violation(format!("{what} for {PATIENCE:?} after the last fault: {last}"));
+        world.violation(format!(
+            "{what} for {PATIENCE:?} after the last fault: {last}"
+        ));
     }
 }

@@ -1,4 +1,5 @@
-//! The annotations (warnings and info messages) of an answer. Each appears once, with its position in the query.
+//! The annotations (warnings and info messages) of an answer. Each appears once, with its position
+//! in the query.
 
 use std::collections::HashMap;
 
@@ -13,7 +14,8 @@ pub struct Annotations {
     pub warnings: Vec<String>,
     /// The info messages, in the form `PromQL info: ... (1:8)`.
     pub infos: Vec<String>,
-    /// Info messages that report a number of affected steps. They are merged when parts of an answer are joined.
+    /// Info messages that report a number of affected steps. They are merged when parts of an
+    /// answer are joined.
     pub(crate) counted: Vec<Counted>,
 }
 
@@ -95,8 +97,8 @@ impl Note {
 
     fn is_info(self) -> bool {
         use Note::{
-            BucketsReconciled, IgnoredInAggregation, IgnoredInRange, IncompatibleTypes, Monotonicity, NanFraction,
-            NanResult, NanSkew, NonCounter,
+            BucketsReconciled, IgnoredInAggregation, IgnoredInRange, IncompatibleTypes,
+            Monotonicity, NanFraction, NanResult, NanSkew, NonCounter,
         };
         matches!(
             self,
@@ -114,21 +116,40 @@ impl Note {
 
     fn text(self, detail: &str) -> String {
         let named = |text: &str| {
-            if detail.is_empty() { text.into() } else { format!("{text} for metric name {}", quote(detail)) }
+            if detail.is_empty() {
+                text.into()
+            } else {
+                format!("{text} for metric name {}", quote(detail))
+            }
         };
         let quoted = |text: &str| format!("{text} {}", quote(detail));
         match self {
-            Self::InvalidQuantile => format!("quantile value should be between 0 and 1, got {detail}"),
+            Self::InvalidQuantile => {
+                format!("quantile value should be between 0 and 1, got {detail}")
+            }
             Self::InvalidRatio => format!("ratio value should be between -1 and 1, got {detail}"),
-            Self::InvalidStrategy => format!("strategy should be 0, 1, or 2 (default), using 2, got {detail}"),
+            Self::InvalidStrategy => {
+                format!("strategy should be 0, 1, or 2 (default), using 2, got {detail}")
+            }
             Self::BadBucket => {
                 let (name, label) = detail.split_once('\n').unwrap_or(("", detail));
-                let text = format!("bucket label \"le\" is missing or has a malformed value of {}", quote(label));
-                if name.is_empty() { text } else { format!("{text} for metric name {}", quote(name)) }
+                let text = format!(
+                    "bucket label \"le\" is missing or has a malformed value of {}",
+                    quote(label)
+                );
+                if name.is_empty() {
+                    text
+                } else {
+                    format!("{text} for metric name {}", quote(name))
+                }
             }
             Self::Mixed => quoted("encountered a mix of histograms and floats for metric name"),
-            Self::MixedAggregation => "encountered a mix of histograms and floats for aggregation".into(),
-            Self::MixedClassicNative => named("vector contains a mix of classic and native histograms"),
+            Self::MixedAggregation => {
+                "encountered a mix of histograms and floats for aggregation".into()
+            }
+            Self::MixedClassicNative => {
+                named("vector contains a mix of classic and native histograms")
+            }
             Self::NotCounter => quoted("this native histogram metric is not a counter:"),
             Self::NotGauge => quoted("this native histogram metric is not a gauge:"),
             Self::MixedBuckets => quoted(
@@ -138,24 +159,33 @@ impl Note {
                 format!("incompatible bucket layout encountered for binary operator {detail}")
             }
             Self::SortInRange => {
-                "sort is ineffective for range queries since results are always ordered by labels".into()
+                "sort is ineffective for range queries since results are always ordered by labels"
+                    .into()
             }
-            Self::NonCounter => {
-                quoted("metric might not be a counter, name does not end in _total/_sum/_count/_bucket:")
-            }
+            Self::NonCounter => quoted(
+                "metric might not be a counter, name does not end in _total/_sum/_count/_bucket:",
+            ),
             Self::Monotonicity => named(MONOTONICITY),
-            Self::IncompatibleTypes => format!("incompatible sample types encountered for binary operator {detail}"),
+            Self::IncompatibleTypes => {
+                format!("incompatible sample types encountered for binary operator {detail}")
+            }
             Self::IgnoredInAggregation => format!("ignored histogram in {detail} aggregation"),
-            Self::IgnoredInRange => {
-                quoted("ignored histograms in a range containing both floats and histograms for metric name")
+            Self::IgnoredInRange => quoted(
+                "ignored histograms in a range containing both floats and histograms for metric name",
+            ),
+            Self::NanResult => {
+                named("input to histogram_quantile has NaN observations, result is NaN")
             }
-            Self::NanResult => named("input to histogram_quantile has NaN observations, result is NaN"),
-            Self::NanSkew => named("input to histogram_quantile has NaN observations, result is skewed higher"),
-            Self::NanFraction => {
-                named("input to histogram_fraction has NaN observations, which are excluded from all fractions")
+            Self::NanSkew => {
+                named("input to histogram_quantile has NaN observations, result is skewed higher")
             }
+            Self::NanFraction => named(
+                "input to histogram_fraction has NaN observations, which are excluded from all fractions",
+            ),
             Self::ResetCollision => format!("conflicting counter resets during histogram {detail}"),
-            Self::BucketsReconciled => format!("mismatched custom buckets were reconciled during {detail}"),
+            Self::BucketsReconciled => {
+                format!("mismatched custom buckets were reconciled during {detail}")
+            }
         }
     }
 }
@@ -175,14 +205,15 @@ pub(crate) struct Raised {
     pub samples: u64,
 }
 
-/// The maximum number of distinct annotations in one query. Each metric name can cause a separate annotation, and
-/// nobody reads more than this many.
+/// The maximum number of distinct annotations in one query. Each metric name can cause a separate
+/// annotation, and nobody reads more than this many.
 const MOST_NOTES: usize = 10_000;
 
 /// Collects annotations during evaluation.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Notes {
-    /// The annotations, keyed by kind and position in the query, and then by detail (usually a metric name).
+    /// The annotations, keyed by kind and position in the query, and then by detail (usually a
+    /// metric name).
     entries: HashMap<(Note, Span), HashMap<String, Option<Raised>>>,
     count: usize,
 }
@@ -224,10 +255,12 @@ impl Notes {
         }
     }
 
-    /// Returns each annotation's kind, position in the query and detail, and any corrections to bucket counts.
+    /// Returns each annotation's kind, position in the query and detail, and any corrections to
+    /// bucket counts.
     pub(super) fn into_entries(self) -> impl Iterator<Item = (Note, Span, String, Option<Raised>)> {
         let of_place = |((note, span), said): ((Note, Span), HashMap<String, Option<Raised>>)| {
-            said.into_iter().map(move |(detail, raised)| (note, span, detail, raised))
+            said.into_iter()
+                .map(move |(detail, raised)| (note, span, detail, raised))
         };
         self.entries.into_iter().flat_map(of_place)
     }
@@ -235,22 +268,28 @@ impl Notes {
     /// Returns the annotations as sorted messages, with their positions in `query`.
     pub(crate) fn finish(self, query: &str) -> Annotations {
         let mut annotations = Annotations::default();
-        let notes = self
-            .entries
-            .iter()
-            .flat_map(|(place, said)| said.iter().map(move |(detail, raised)| (place, detail, raised)));
+        let notes = self.entries.iter().flat_map(|(place, said)| {
+            said.iter()
+                .map(move |(detail, raised)| (place, detail, raised))
+        });
         for ((note, span), detail, raised) in notes {
             let text = note.text(detail);
             let (line, column) = span.position(query);
             let position = (line as u32, column as u32);
             if let Some(raised) = *raised {
-                let counted = Counted { detail: detail.clone(), position, raised };
+                let counted = Counted {
+                    detail: detail.clone(),
+                    position,
+                    raised,
+                };
                 annotations.infos.push(counted.text());
                 annotations.counted.push(counted);
             } else if note.is_info() {
                 annotations.infos.push(info(&text, position));
             } else {
-                annotations.warnings.push(format!("PromQL warning: {text} ({line}:{column})"));
+                annotations
+                    .warnings
+                    .push(format!("PromQL warning: {text} ({line}:{column})"));
             }
         }
         for texts in [&mut annotations.warnings, &mut annotations.infos] {
@@ -315,5 +354,9 @@ fn two_digits(value: f64) -> String {
         return format(rounded);
     }
     let digits = digits.trim_end_matches(".0");
-    format!("{digits}e{}{:02}", if exponent < 0 { '-' } else { '+' }, exponent.abs())
+    format!(
+        "{digits}e{}{:02}",
+        if exponent < 0 { '-' } else { '+' },
+        exponent.abs()
+    )
 }

@@ -46,7 +46,8 @@ pub enum Value {
     Scalar(f64),
     /// A text, at the time of the query.
     String(String),
-    /// One value per series at the query's time. The series are sorted by labels, unless the query sorts them.
+    /// One value per series at the query's time. The series are sorted by labels, unless the query
+    /// sorts them.
     Vector(Vec<Sample>),
     /// Series with their values, in the order of their labels.
     Matrix(Vec<SeriesPoints>),
@@ -61,8 +62,8 @@ pub struct Stats {
     pub series: u64,
     /// The peak number of values in memory.
     pub peak_points: u64,
-    /// The time in milliseconds and sample count of each evaluated step, if [`crate::Params::count_steps`] is set. A
-    /// sample counts for every step that uses it.
+    /// The time in milliseconds and sample count of each evaluated step, if
+    /// [`crate::Params::count_steps`] is set. A sample counts for every step that uses it.
     pub steps: Vec<(i64, u64)>,
 }
 
@@ -94,8 +95,12 @@ pub(crate) fn instant(data: Data, ordered: bool) -> Result<Value, Error> {
             if !ordered {
                 rows.sort_by(|a, b| a.labels.cmp(&b.labels));
             }
-            let samples =
-                rows.into_iter().filter_map(|row| Some(Sample { point: point(&row, 0)?, labels: row.labels }));
+            let samples = rows.into_iter().filter_map(|row| {
+                Some(Sample {
+                    point: point(&row, 0)?,
+                    labels: row.labels,
+                })
+            });
             Value::Vector(samples.collect())
         }
     })
@@ -106,26 +111,50 @@ pub(crate) fn range(data: Data, kind: Type, grid: &Grid) -> Result<Value, Error>
     let rows = match data {
         Data::Rows(rows) => named(rows)?,
         Data::Scalar(floats) => {
-            vec![Row { labels: Labels::empty(), drop_name: false, floats, histograms: None }]
+            vec![Row {
+                labels: Labels::empty(),
+                drop_name: false,
+                floats,
+                histograms: None,
+            }]
         }
         Data::Text(_) => {
             let kind = kind.json_name();
-            let message = format!("invalid expression type {kind:?} for range query, must be Scalar or instant Vector");
+            let message = format!(
+                "invalid expression type {kind:?} for range query, must be Scalar or instant Vector"
+            );
             return Err(Error::Params(message));
         }
     };
     let series = rows.into_iter().map(|row| {
-        let mut floats = Vec::with_capacity(row.floats.iter().filter(|value| !is_absent(**value)).count());
+        let mut floats = Vec::with_capacity(
+            row.floats
+                .iter()
+                .filter(|value| !is_absent(**value))
+                .count(),
+        );
         for (step, value) in row.floats.iter().enumerate().take(grid.len) {
             if !is_absent(*value) {
                 floats.push((grid.time(step), *value));
             }
         }
-        let steps = if row.histograms.is_some() { 0..grid.len } else { 0..0 };
-        let histograms = steps.filter_map(|step| Some((grid.time(step), row.histogram(step)?.clone()))).collect();
-        SeriesPoints { floats, histograms, labels: row.labels }
+        let steps = if row.histograms.is_some() {
+            0..grid.len
+        } else {
+            0..0
+        };
+        let histograms = steps
+            .filter_map(|step| Some((grid.time(step), row.histogram(step)?.clone())))
+            .collect();
+        SeriesPoints {
+            floats,
+            histograms,
+            labels: row.labels,
+        }
     });
-    let mut series: Vec<SeriesPoints> = series.filter(|s| !s.floats.is_empty() || !s.histograms.is_empty()).collect();
+    let mut series: Vec<SeriesPoints> = series
+        .filter(|s| !s.floats.is_empty() || !s.histograms.is_empty())
+        .collect();
     series.sort_by(|a, b| a.labels.cmp(&b.labels));
     Ok(Value::Matrix(series))
 }
@@ -137,15 +166,19 @@ pub(crate) fn samples(series: Vec<RawSeries>) -> Value {
         .map(|one| SeriesPoints {
             labels: one.labels,
             floats: one.times.into_iter().zip(one.values).collect(),
-            histograms: one.histogram_times.into_iter().zip(one.histograms).collect(),
+            histograms: one
+                .histogram_times
+                .into_iter()
+                .zip(one.histograms)
+                .collect(),
         })
         .collect();
     series.sort_by(|a, b| a.labels.cmp(&b.labels));
     Value::Matrix(series)
 }
 
-/// Drops the metric names that are marked for removal. This happens last, so that outer functions and groupings still
-/// see them.
+/// Drops the metric names that are marked for removal. This happens last, so that outer functions
+/// and groupings still see them.
 fn named(mut rows: Vec<Row>) -> Result<Vec<Row>, Error> {
     for row in &mut rows {
         if row.drop_name {

@@ -1,4 +1,5 @@
-//! Evaluates operators between vectors. It matches the series once, then combines their values at each step.
+//! Evaluates operators between vectors. It matches the series once, then combines their values at
+//! each step.
 
 use std::collections::HashMap;
 
@@ -37,7 +38,13 @@ impl Operation {
     /// Returns the labels by which series match.
     fn signature(&self, labels: &Labels) -> Labels {
         let listed = |name: &str| self.matching.labels.iter().any(|label| label == name);
-        labels.filter(|name| if self.matching.on { listed(name) } else { !listed(name) && !is_metadata(name) })
+        labels.filter(|name| {
+            if self.matching.on {
+                listed(name)
+            } else {
+                !listed(name) && !is_metadata(name)
+            }
+        })
     }
 
     fn matches(&self, left: &[Row], right: &[Row]) -> (Vec<Match>, Vec<Labels>) {
@@ -45,13 +52,19 @@ impl Operation {
         let (mut matches, mut signatures): (Vec<Match>, Vec<Labels>) = (vec![], vec![]);
         for (rows, is_left) in [(left, true), (right, false)] {
             for (i, row) in rows.iter().enumerate() {
-                let place = *places.entry(self.signature(&row.labels)).or_insert_with_key(|signature| {
-                    matches.push(Match::default());
-                    signatures.push(signature.clone());
-                    matches.len() - 1
-                });
+                let place = *places
+                    .entry(self.signature(&row.labels))
+                    .or_insert_with_key(|signature| {
+                        matches.push(Match::default());
+                        signatures.push(signature.clone());
+                        matches.len() - 1
+                    });
                 let found = &mut matches[place];
-                if is_left { found.left.push(i) } else { found.right.push(i) }
+                if is_left {
+                    found.left.push(i)
+                } else {
+                    found.right.push(i)
+                }
             }
         }
         (matches, signatures)
@@ -76,11 +89,18 @@ impl Operation {
                 rows
             }
         };
-        // A series may have only one value per step. Duplicates caused by dropping the name are detected at the end.
+        // A series may have only one value per step. Duplicates caused by dropping the name are
+        // detected at the end.
         merge_same(rows).ok_or_else(same_labels)
     }
 
-    fn filter(&self, mut left: Vec<Row>, right: &[Row], len: usize, usage: &Usage) -> Result<Vec<Row>, Error> {
+    fn filter(
+        &self,
+        mut left: Vec<Row>,
+        right: &[Row],
+        len: usize,
+        usage: &Usage,
+    ) -> Result<Vec<Row>, Error> {
         let keep = self.op == BinaryOp::And;
         for found in self.matches(&left, right).0 {
             usage.check()?;
@@ -95,7 +115,13 @@ impl Operation {
         Ok(left)
     }
 
-    fn union(&self, mut left: Vec<Row>, mut right: Vec<Row>, len: usize, usage: &Usage) -> Result<Vec<Row>, Error> {
+    fn union(
+        &self,
+        mut left: Vec<Row>,
+        mut right: Vec<Row>,
+        len: usize,
+        usage: &Usage,
+    ) -> Result<Vec<Row>, Error> {
         for found in self.matches(&left, &right).0 {
             usage.check()?;
             let present = present(&left, &found.left, len);
@@ -110,16 +136,27 @@ impl Operation {
         Ok(left)
     }
 
-    /// MetricsQL's `default`: fills gaps on the left from the right, and adds series that exist only on the right.
-    fn default(&self, mut left: Vec<Row>, mut right: Vec<Row>, len: usize, usage: &Usage) -> Result<Vec<Row>, Error> {
+    /// MetricsQL's `default`: fills gaps on the left from the right, and adds series that exist
+    /// only on the right.
+    fn default(
+        &self,
+        mut left: Vec<Row>,
+        mut right: Vec<Row>,
+        len: usize,
+        usage: &Usage,
+    ) -> Result<Vec<Row>, Error> {
         let mut taken = vec![];
         for mut found in self.matches(&left, &right).0 {
             usage.check()?;
-            // If several series could fill a gap, their labels decide. Their order depends on how they were read.
+            // If several series could fill a gap, their labels decide. Their order depends on how
+            // they were read.
             found.right.sort_by_key(|row| &right[*row].labels);
             let filler = |step| found.right.iter().find_map(|r| right[*r].point(step));
-            let fillers: Vec<Option<Point>> =
-                if found.left.is_empty() { vec![] } else { (0..len).map(filler).collect() };
+            let fillers: Vec<Option<Point>> = if found.left.is_empty() {
+                vec![]
+            } else {
+                (0..len).map(filler).collect()
+            };
             for row in &found.left {
                 for (step, filler) in fillers.iter().enumerate() {
                     if !left[*row].is_present(step) {
@@ -152,13 +189,28 @@ impl Operation {
         let (matches, signatures) = self.matches(left, right);
         // With `group_right`, the "many" side is on the right.
         let swapped = self.matching.card == Card::OneToMany;
-        let (many, one) = if swapped { (right, left) } else { (left, right) };
+        let (many, one) = if swapped {
+            (right, left)
+        } else {
+            (left, right)
+        };
         let fills = self.matching.fill_left.is_some() || self.matching.fill_right.is_some();
         let mut rows = vec![];
         for (found, signature) in matches.into_iter().zip(signatures) {
-            let (of_many, of_one) = if swapped { (found.right, found.left) } else { (found.left, found.right) };
+            let (of_many, of_one) = if swapped {
+                (found.right, found.left)
+            } else {
+                (found.left, found.right)
+            };
             self.check_one(one, &of_one, many, len, &signature)?;
-            let sides = Sides { many, one, of_many, of_one, signature, swapped };
+            let sides = Sides {
+                many,
+                one,
+                of_many,
+                of_one,
+                signature,
+                swapped,
+            };
             self.check_many(&sides, len, fills)?;
             self.combine_match(&sides, len, usage, &mut rows, notes)?;
         }
@@ -179,14 +231,24 @@ impl Operation {
         }
         for step in 0..len {
             let mut present = of_one.iter().filter(|i| one[**i].is_present(step));
-            let (Some(first), Some(second)) = (present.next(), present.next()) else { continue };
-            // Duplicates are not an error if the "many" side has no value at this step and there is no fill value.
+            let (Some(first), Some(second)) = (present.next(), present.next()) else {
+                continue;
+            };
+            // Duplicates are not an error if the "many" side has no value at this step and there is
+            // no fill value.
             let fills = self.matching.fill_left.is_some() || self.matching.fill_right.is_some();
             if !fills && !many.iter().any(|row| row.is_present(step)) {
                 continue;
             }
-            let side = if self.matching.card == Card::OneToMany { "left" } else { "right" };
-            let mut names = [one[*first].labels.to_string(), one[*second].labels.to_string()];
+            let side = if self.matching.card == Card::OneToMany {
+                "left"
+            } else {
+                "right"
+            };
+            let mut names = [
+                one[*first].labels.to_string(),
+                one[*second].labels.to_string(),
+            ];
             names.sort();
             return Err(Error::execution(format!(
                 "found duplicate series for the match group {signature} on the {side} hand-side of the operation: \
@@ -204,9 +266,13 @@ impl Operation {
         }
         if self.matching.card == Card::OneToOne {
             for step in 0..len {
-                let one =
-                    sides.of_one.iter().any(|i| sides.one[*i].is_present(step)) || self.matching.fill_right.is_some();
-                let many = sides.of_many.iter().filter(|i| sides.many[**i].is_present(step)).count();
+                let one = sides.of_one.iter().any(|i| sides.one[*i].is_present(step))
+                    || self.matching.fill_right.is_some();
+                let many = sides
+                    .of_many
+                    .iter()
+                    .filter(|i| sides.many[**i].is_present(step))
+                    .count();
                 if one && many > 1 {
                     return Err(Error::execution(
                         "multiple matches for labels: many-to-one matching must be explicit (group_left/group_right)",
@@ -253,7 +319,10 @@ impl Operation {
             Ok(())
         };
         for i in &sides.of_many {
-            sides.of_one.iter().try_for_each(|j| pair(&sides.many[*i], &sides.one[*j]))?;
+            sides
+                .of_one
+                .iter()
+                .try_for_each(|j| pair(&sides.many[*i], &sides.one[*j]))?;
         }
         // An unmatched series is paired with the fill value.
         let (fill_many, fill_one) = match sides.swapped {
@@ -262,24 +331,39 @@ impl Operation {
         };
         let filled = |value: f64, present: Vec<bool>| {
             let mut row = Row::new(sides.signature.clone(), len);
-            (0..len).filter(|step| !present[*step]).for_each(|step| row.floats[step] = value);
+            (0..len)
+                .filter(|step| !present[*step])
+                .for_each(|step| row.floats[step] = value);
             row
         };
         if let Some(value) = fill_one {
             let one = filled(value, present(sides.one, &sides.of_one, len));
-            sides.of_many.iter().try_for_each(|i| pair(&sides.many[*i], &one))?;
+            sides
+                .of_many
+                .iter()
+                .try_for_each(|i| pair(&sides.many[*i], &one))?;
         }
         if let Some(value) = fill_many {
             let many = filled(value, present(sides.many, &sides.of_many, len));
-            sides.of_one.iter().try_for_each(|j| pair(&many, &sides.one[*j]))?;
+            sides
+                .of_one
+                .iter()
+                .try_for_each(|j| pair(&many, &sides.one[*j]))?;
         }
         Ok(())
     }
 
     /// Combines the values of two matched series.
     fn pair(&self, many: &Row, one: &Row, swapped: bool, notes: &mut Notes) -> Row {
-        let mut row = Row::new(self.result_labels(&many.labels, &one.labels), many.floats.len());
-        row.drop_name = if self.keep_names { many.drop_name } else { self.return_bool || many.drop_name };
+        let mut row = Row::new(
+            self.result_labels(&many.labels, &one.labels),
+            many.floats.len(),
+        );
+        row.drop_name = if self.keep_names {
+            many.drop_name
+        } else {
+            self.return_bool || many.drop_name
+        };
         let (left, right) = if swapped { (one, many) } else { (many, one) };
         let compares = self.op.is_comparison();
         let trims = matches!(self.op, BinaryOp::TrimUpper | BinaryOp::TrimLower);
@@ -297,9 +381,13 @@ impl Operation {
             return row;
         }
         for step in 0..row.floats.len() {
-            let (Some(a), Some(b)) = (left.point(step), right.point(step)) else { continue };
+            let (Some(a), Some(b)) = (left.point(step), right.point(step)) else {
+                continue;
+            };
             let point = match point_op(self.op, &a, &b, self.span, notes) {
-                Outcome::Value(_, holds) if self.return_bool => Some(Point::Float(f64::from(u8::from(holds)))),
+                Outcome::Value(_, holds) if self.return_bool => {
+                    Some(Point::Float(f64::from(u8::from(holds))))
+                }
                 Outcome::Value(point, true) => Some(point),
                 Outcome::Value(_, false) | Outcome::Nothing => None,
             };
@@ -333,7 +421,10 @@ impl Operation {
 fn present(rows: &[Row], of: &[usize], len: usize) -> Vec<bool> {
     let mut present = vec![false; len];
     for row in of {
-        present.iter_mut().enumerate().for_each(|(step, present)| *present |= rows[*row].is_present(step));
+        present
+            .iter_mut()
+            .enumerate()
+            .for_each(|(step, present)| *present |= rows[*row].is_present(step));
     }
     present
 }

@@ -17,7 +17,8 @@ impl Output {
         self.0.push(byte);
     }
 
-    /// Writes a varint with 7 bits per byte, lowest bits first. The highest bit of a byte says that more bytes follow.
+    /// Writes a varint with 7 bits per byte, lowest bits first. The highest bit of a byte says that
+    /// more bytes follow.
     pub(super) fn number(&mut self, mut number: u64) {
         while number >= 0x80 {
             self.0.push(number as u8 | 0x80);
@@ -100,9 +101,16 @@ impl<'a> Input<'a> {
     }
 
     /// Reads `count` floats.
-    pub(super) fn floats(&mut self, count: u64) -> Result<impl Iterator<Item = f64> + use<'a>, Unreadable> {
-        let (floats, _) = self.take(count.checked_mul(8).ok_or(Unreadable)?)?.as_chunks::<8>();
-        Ok(floats.iter().map(|bytes| f64::from_bits(u64::from_le_bytes(*bytes))))
+    pub(super) fn floats(
+        &mut self,
+        count: u64,
+    ) -> Result<impl Iterator<Item = f64> + use<'a>, Unreadable> {
+        let (floats, _) = self
+            .take(count.checked_mul(8).ok_or(Unreadable)?)?
+            .as_chunks::<8>();
+        Ok(floats
+            .iter()
+            .map(|bytes| f64::from_bits(u64::from_le_bytes(*bytes))))
     }
 
     pub(super) fn text(&mut self) -> Result<&'a str, Unreadable> {
@@ -124,14 +132,22 @@ mod tests {
             out.number(number as u64);
             let bytes = out.finish();
             let mut input = Input::new(&bytes);
-            assert_eq!((input.signed().unwrap(), input.number().unwrap()), (number, number as u64));
+            assert_eq!(
+                (input.signed().unwrap(), input.number().unwrap()),
+                (number, number as u64)
+            );
             assert!(input.is_empty());
         }
     }
 
     #[test]
     fn what_is_no_number_is_refused() {
-        for bytes in [&[][..], &[0x80], &[0xff; 10], &[0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 2]] {
+        for bytes in [
+            &[][..],
+            &[0x80],
+            &[0xff; 10],
+            &[0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 2],
+        ] {
             assert!(Input::new(bytes).number().is_err(), "{bytes:?}");
         }
         assert!(Input::new(&[3, b'a', b'b']).text().is_err());

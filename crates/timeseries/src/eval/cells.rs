@@ -1,5 +1,5 @@
-//! A cell is the aggregation state of one group at one step. Cells accumulate floats or histograms. They can be merged
-//! across folds and sent to other nodes.
+//! A cell is the aggregation state of one group at one step. Cells accumulate floats or histograms.
+//! They can be merged across folds and sent to other nodes.
 
 use super::bytes::{Input, Output};
 use super::chunks::{DecodeError, Reader, write_histogram};
@@ -14,7 +14,8 @@ pub(super) const HISTOGRAM: u8 = 2;
 /// The cell has received incompatible histograms.
 pub(super) const BROKEN: u8 = 4;
 
-/// The running state of a variance: the count, the mean, and the sum of squared distances from the mean.
+/// The running state of a variance: the count, the mean, and the sum of squared distances from the
+/// mean.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Spread {
     count: f64,
@@ -92,9 +93,12 @@ impl Cells {
         }
     }
 
-    /// Adds one to a cell if the aggregation only counts series. Returns false for other aggregations.
+    /// Adds one to a cell if the aggregation only counts series. Returns false for other
+    /// aggregations.
     pub(super) fn count(&mut self, cell: usize) -> bool {
-        let Self::Count(counts) = self else { return false };
+        let Self::Count(counts) = self else {
+            return false;
+        };
         counts[cell] += 1.0;
         true
     }
@@ -115,7 +119,9 @@ impl Cells {
             (Self::Count(a), Self::Count(b)) => a[to] += b[from],
             (Self::Spread(a), Self::Spread(b)) => a[to].merge(b[from]),
             (Self::Least(a), Self::Least(b)) if !is_absent(b[from]) => least(&mut a[to], b[from]),
-            (Self::Greatest(a), Self::Greatest(b)) if !is_absent(b[from]) => greatest(&mut a[to], b[from]),
+            (Self::Greatest(a), Self::Greatest(b)) if !is_absent(b[from]) => {
+                greatest(&mut a[to], b[from])
+            }
             _ => {}
         }
     }
@@ -129,12 +135,17 @@ impl Cells {
             Self::Count(counts) => counts[cell],
             Self::Spread(spreads) => {
                 let variance = spreads[cell].squares / spreads[cell].count;
-                if op == AggregateOp::Stddev { variance.sqrt() } else { variance }
+                if op == AggregateOp::Stddev {
+                    variance.sqrt()
+                } else {
+                    variance
+                }
             }
         }
     }
 
-    /// Returns the tag that identifies the type of the cells when they are encoded, and the size of one cell in bytes.
+    /// Returns the tag that identifies the type of the cells when they are encoded, and the size of
+    /// one cell in bytes.
     pub(super) fn kind(&self) -> (u8, usize) {
         match self {
             Self::Sum(_) => (0, size_of::<Sum>()),
@@ -150,10 +161,18 @@ impl Cells {
         match self {
             Self::Sum(sums) => sums[cell].write(out),
             Self::Mean(means) => means[cell].write(out),
-            Self::Least(values) | Self::Greatest(values) | Self::Count(values) => out.float(values[cell]),
+            Self::Least(values) | Self::Greatest(values) | Self::Count(values) => {
+                out.float(values[cell])
+            }
             Self::Spread(spreads) => {
-                let Spread { count, mean, squares } = spreads[cell];
-                [count, mean, squares].into_iter().for_each(|float| out.float(float));
+                let Spread {
+                    count,
+                    mean,
+                    squares,
+                } = spreads[cell];
+                [count, mean, squares]
+                    .into_iter()
+                    .for_each(|float| out.float(float));
             }
         }
     }
@@ -162,9 +181,15 @@ impl Cells {
         match self {
             Self::Sum(sums) => sums[cell] = Sum::read(input)?,
             Self::Mean(means) => means[cell] = Mean::read(input)?,
-            Self::Least(values) | Self::Greatest(values) | Self::Count(values) => values[cell] = input.float()?,
+            Self::Least(values) | Self::Greatest(values) | Self::Count(values) => {
+                values[cell] = input.float()?
+            }
             Self::Spread(spreads) => {
-                spreads[cell] = Spread { count: input.float()?, mean: input.float()?, squares: input.float()? };
+                spreads[cell] = Spread {
+                    count: input.float()?,
+                    mean: input.float()?,
+                    squares: input.float()?,
+                };
             }
         }
         Ok(())
@@ -215,7 +240,13 @@ pub(super) struct HistogramCell {
 impl HistogramCell {
     pub(super) fn new(first: &Histogram) -> Self {
         let total = Total::new(first);
-        let mut cell = Self { total, count: 1.0, incremental: false, reset: false, not_reset: false };
+        let mut cell = Self {
+            total,
+            count: 1.0,
+            incremental: false,
+            reset: false,
+            not_reset: false,
+        };
         cell.hint(first);
         cell
     }
@@ -235,7 +266,11 @@ impl HistogramCell {
         self.reset && self.not_reset
     }
 
-    pub(super) fn add(&mut self, histogram: &Histogram, mean: bool) -> Result<Joined, Incompatible> {
+    pub(super) fn add(
+        &mut self,
+        histogram: &Histogram,
+        mean: bool,
+    ) -> Result<Joined, Incompatible> {
         self.hint(histogram);
         self.count += 1.0;
         if !mean {
@@ -271,26 +306,53 @@ impl HistogramCell {
                 return Ok(());
             }
         }
-        // The sum would overflow, so keep a running mean: weight both terms by their share of the count.
-        self.total.scale(if self.incremental { self.count / count } else { 1.0 / count });
-        theirs.scale(if other_incremental { other_count / count } else { 1.0 / count });
+        // The sum would overflow, so keep a running mean: weight both terms by their share of the
+        // count.
+        self.total.scale(if self.incremental {
+            self.count / count
+        } else {
+            1.0 / count
+        });
+        theirs.scale(if other_incremental {
+            other_count / count
+        } else {
+            1.0 / count
+        });
         (self.incremental, self.count) = (true, count);
         self.total.add(&theirs).map(|_| ())
     }
 
     pub(super) fn finish(self, mean: bool) -> Histogram {
-        self.total.finish(if mean && !self.incremental { self.count } else { 1.0 })
+        self.total.finish(if mean && !self.incremental {
+            self.count
+        } else {
+            1.0
+        })
     }
 
     pub(super) fn write(&self, out: &mut Output) {
-        self.total.parts().into_iter().for_each(|histogram| write_histogram(out, histogram));
+        self.total
+            .parts()
+            .into_iter()
+            .for_each(|histogram| write_histogram(out, histogram));
         out.float(self.count);
-        out.byte(u8::from(self.incremental) | u8::from(self.reset) << 1 | u8::from(self.not_reset) << 2);
+        out.byte(
+            u8::from(self.incremental) | u8::from(self.reset) << 1 | u8::from(self.not_reset) << 2,
+        );
     }
 
     pub(super) fn read(reader: &mut Reader, input: &mut Input<'_>) -> Result<Self, DecodeError> {
-        let total = Total::of_parts([reader.sound_histogram(input)?, reader.sound_histogram(input)?]);
+        let total = Total::of_parts([
+            reader.sound_histogram(input)?,
+            reader.sound_histogram(input)?,
+        ]);
         let (count, flags) = (input.float()?, input.byte()?);
-        Ok(Self { total, count, incremental: flags & 1 != 0, reset: flags & 2 != 0, not_reset: flags & 4 != 0 })
+        Ok(Self {
+            total,
+            count,
+            incremental: flags & 1 != 0,
+            reset: flags & 2 != 0,
+            not_reset: flags & 4 != 0,
+        })
     }
 }

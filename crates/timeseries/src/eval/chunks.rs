@@ -1,5 +1,6 @@
-//! The chunk format for sending labels and histograms. Label strings are numbered across chunks. Each is written once,
-//! at the start of the first chunk that needs it. The reader validates all input and enforces a memory limit.
+//! The chunk format for sending labels and histograms. Label strings are numbered across chunks.
+//! Each is written once, at the start of the first chunk that needs it. The reader validates all
+//! input and enforces a memory limit.
 
 use std::collections::HashMap;
 
@@ -89,7 +90,11 @@ pub(super) struct Reader {
 impl Reader {
     /// Creates a reader that holds at most `most_bytes` in memory.
     pub(super) fn new(most_bytes: u64) -> Self {
-        Self { most_bytes, bytes: 0, texts: Vec::new() }
+        Self {
+            most_bytes,
+            bytes: 0,
+            texts: Vec::new(),
+        }
     }
 
     /// Returns the approximate memory size of the decoded data.
@@ -100,7 +105,13 @@ impl Reader {
     /// Charges bytes against the limit before they are allocated.
     pub(super) fn spend(&mut self, bytes: u64) -> Result<(), DecodeError> {
         self.bytes = self.bytes.saturating_add(bytes);
-        if self.bytes > self.most_bytes { Err(DecodeError::TooLarge { limit: self.most_bytes }) } else { Ok(()) }
+        if self.bytes > self.most_bytes {
+            Err(DecodeError::TooLarge {
+                limit: self.most_bytes,
+            })
+        } else {
+            Ok(())
+        }
     }
 
     /// Reads the strings at the start of a chunk.
@@ -115,12 +126,18 @@ impl Reader {
 
     /// Reads a label set, or returns `None` if none follows.
     pub(super) fn labels(&mut self, input: &mut Input<'_>) -> Result<Option<Labels>, DecodeError> {
-        let Some(count) = input.number()?.checked_sub(1) else { return Ok(None) };
+        let Some(count) = input.number()?.checked_sub(1) else {
+            return Ok(None);
+        };
         let mut numbers = Vec::new();
         for _ in 0..count {
             numbers.push((input.number()?, input.number()?));
         }
-        let text = |number: u64| usize::try_from(number).ok().and_then(|number| self.texts.get(number));
+        let text = |number: u64| {
+            usize::try_from(number)
+                .ok()
+                .and_then(|number| self.texts.get(number))
+        };
         let mut pairs: Vec<(&str, &str)> = Vec::with_capacity(numbers.len());
         let mut bytes = SERIES_BYTES;
         for (name, value) in numbers {
@@ -134,7 +151,9 @@ impl Reader {
             pairs.push((name, value));
         }
         if self.bytes.saturating_add(bytes) > self.most_bytes {
-            return Err(DecodeError::TooLarge { limit: self.most_bytes });
+            return Err(DecodeError::TooLarge {
+                limit: self.most_bytes,
+            });
         }
         let labels = Labels::from_sorted(pairs.into_iter());
         self.spend(bytes)?;
@@ -148,14 +167,24 @@ impl Reader {
         Ok(histogram)
     }
 
-    /// Reads and validates a histogram that will be summed. An invalid layout could make addition loop forever.
-    pub(super) fn sound_histogram(&mut self, input: &mut Input<'_>) -> Result<Histogram, DecodeError> {
+    /// Reads and validates a histogram that will be summed. An invalid layout could make addition
+    /// loop forever.
+    pub(super) fn sound_histogram(
+        &mut self,
+        input: &mut Input<'_>,
+    ) -> Result<Histogram, DecodeError> {
         let histogram = self.histogram(input)?;
         let mut buckets = histogram.positive.iter().chain(&histogram.negative);
         let is_sound = (histogram.is_custom() || histogram.schema.abs() < SCHEMAS)
             && !histogram.zero_threshold.is_nan()
             && buckets.all(|(index, _)| *index != i32::MIN);
-        if is_sound { Ok(histogram) } else { Err(DecodeError::Broken("a histogram has a layout that no sample has")) }
+        if is_sound {
+            Ok(histogram)
+        } else {
+            Err(DecodeError::Broken(
+                "a histogram has a layout that no sample has",
+            ))
+        }
     }
 }
 
@@ -167,7 +196,13 @@ pub(super) fn write_histogram(out: &mut Output, histogram: &Histogram) {
         ResetHint::NotReset => 2,
         ResetHint::Gauge => 3,
     });
-    let Histogram { count, sum, zero_threshold, zero_count, .. } = histogram;
+    let Histogram {
+        count,
+        sum,
+        zero_threshold,
+        zero_count,
+        ..
+    } = histogram;
     for float in [count, sum, zero_threshold, zero_count] {
         out.float(*float);
     }
@@ -179,11 +214,16 @@ pub(super) fn write_histogram(out: &mut Output, histogram: &Histogram) {
         }
     }
     out.number(histogram.custom_values.len() as u64);
-    histogram.custom_values.iter().for_each(|bound| out.float(*bound));
+    histogram
+        .custom_values
+        .iter()
+        .for_each(|bound| out.float(*bound));
 }
 
 fn read_histogram(input: &mut Input<'_>) -> Result<Histogram, DecodeError> {
-    let index = |number: i64| i32::try_from(number).map_err(|_| DecodeError::Broken("a bucket has no place"));
+    let index = |number: i64| {
+        i32::try_from(number).map_err(|_| DecodeError::Broken("a bucket has no place"))
+    };
     let schema = index(input.signed()?)?;
     let hint = match input.byte()? {
         0 => ResetHint::Unknown,
@@ -192,7 +232,12 @@ fn read_histogram(input: &mut Input<'_>) -> Result<Histogram, DecodeError> {
         3 => ResetHint::Gauge,
         _ => return Err(DecodeError::Broken("a histogram has an unknown hint")),
     };
-    let [count, sum, zero_threshold, zero_count] = [input.float()?, input.float()?, input.float()?, input.float()?];
+    let [count, sum, zero_threshold, zero_count] = [
+        input.float()?,
+        input.float()?,
+        input.float()?,
+        input.float()?,
+    ];
     let mut buckets = || {
         let mut buckets = Vec::new();
         for _ in 0..input.number()? {
@@ -203,5 +248,15 @@ fn read_histogram(input: &mut Input<'_>) -> Result<Histogram, DecodeError> {
     let (positive, negative) = (buckets()?, buckets()?);
     let bounds = input.number()?;
     let custom_values = input.floats(bounds)?.collect();
-    Ok(Histogram { schema, count, sum, zero_threshold, zero_count, positive, negative, custom_values, hint })
+    Ok(Histogram {
+        schema,
+        count,
+        sum,
+        zero_threshold,
+        zero_count,
+        positive,
+        negative,
+        custom_values,
+        hint,
+    })
 }

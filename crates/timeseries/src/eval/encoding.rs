@@ -1,7 +1,8 @@
 //! Encodes the answer of a range query, so that another node can join it with other steps.
 //!
-//! The stream has chunks of series, then an end chunk. Times are step numbers, in runs without gaps. Floats keep their
-//! bits. The reader rejects data that is out of order or exceeds its memory limit.
+//! The stream has chunks of series, then an end chunk. Times are step numbers, in runs without
+//! gaps. Floats keep their bits. The reader rejects data that is out of order or exceeds its memory
+//! limit.
 //!
 //! ```text
 //! chunk     0 texts* series*                      or 1 end
@@ -47,16 +48,31 @@ struct Open {
 }
 
 impl Encoder {
-    /// Creates an encoder for an answer that starts at `from_ms`. Returns `None` unless it is a matrix.
+    /// Creates an encoder for an answer that starts at `from_ms`. Returns `None` unless it is a
+    /// matrix.
     pub fn new(answer: Answer, from_ms: i64, step_ms: i64) -> Option<Self> {
-        let Value::Matrix(series) = answer.value else { return None };
+        let Value::Matrix(series) = answer.value else {
+            return None;
+        };
         let (series, end) = (series.into_iter(), Some((answer.annotations, answer.stats)));
-        (step_ms > 0).then(|| Self { from_ms, step_ms, series, open: None, writer: Writer::default(), end })
+        (step_ms > 0).then(|| Self {
+            from_ms,
+            step_ms,
+            series,
+            open: None,
+            writer: Writer::default(),
+            end,
+        })
     }
 
     fn open(&mut self) -> bool {
         if self.open.is_none() {
-            let opened = |series| Open { series, begun: false, written: (0, 0), next: (0, 0) };
+            let opened = |series| Open {
+                series,
+                begun: false,
+                written: (0, 0),
+                next: (0, 0),
+            };
             self.open = self.series.next().map(opened);
         }
         self.open.is_some()
@@ -64,7 +80,9 @@ impl Encoder {
 
     fn chunk(&mut self) -> Vec<u8> {
         while !self.writer.is_full() && self.open() {
-            let Some(mut open) = self.open.take() else { break };
+            let Some(mut open) = self.open.take() else {
+                break;
+            };
             if open.begun {
                 self.writer.body.number(0);
             } else {
@@ -90,7 +108,8 @@ impl Iterator for Encoder {
         let (annotations, stats) = self.end.take()?;
         let mut end = end(&annotations, &stats);
         let mut next = 0;
-        // Omit the per-step sample counts if there are none, because older releases do not expect that list.
+        // Omit the per-step sample counts if there are none, because older releases do not expect
+        // that list.
         if !stats.steps.is_empty() {
             end.number(stats.steps.len() as u64);
         }
@@ -105,7 +124,8 @@ impl Iterator for Encoder {
 }
 
 impl Open {
-    /// Writes as many points of the series as fit into the chunk. Returns whether any points remain.
+    /// Writes as many points of the series as fit into the chunk. Returns whether any points
+    /// remain.
     fn write(&mut self, body: &mut Output, number: impl Fn(i64) -> u64) -> bool {
         let room = (CHUNK_BYTES.saturating_sub(body.len()) / 8).max(1);
         let floats = &self.series.floats[self.written.0..];
@@ -151,7 +171,12 @@ fn end(annotations: &Annotations, stats: &Stats) -> Output {
         texts.iter().for_each(|text| out.text(text));
     }
     out.number(annotations.counted.len() as u64);
-    for Counted { detail, position, raised } in &annotations.counted {
+    for Counted {
+        detail,
+        position,
+        raised,
+    } in &annotations.counted
+    {
         out.text(detail);
         out.number(position.0.into());
         out.number(position.1.into());
@@ -175,10 +200,19 @@ pub struct Decoder {
 }
 
 impl Decoder {
-    /// Creates a decoder for an inclusive range of steps, in milliseconds. It holds at most `most_bytes`.
+    /// Creates a decoder for an inclusive range of steps, in milliseconds. It holds at most
+    /// `most_bytes`.
     pub fn new((from_ms, to_ms): (i64, i64), step_ms: i64, most_bytes: u64) -> Self {
         let steps = (to_ms.saturating_sub(from_ms) / step_ms.max(1)) as u64 + 1;
-        Self { from_ms, step_ms, steps, reader: Reader::new(most_bytes), series: Vec::new(), next: (0, 0), end: None }
+        Self {
+            from_ms,
+            step_ms,
+            steps,
+            reader: Reader::new(most_bytes),
+            series: Vec::new(),
+            next: (0, 0),
+            end: None,
+        }
     }
 
     /// Returns the approximate memory usage, in bytes.
@@ -207,7 +241,11 @@ impl Decoder {
                     stats.steps = self.counted(&mut input)?;
                 }
                 self.end = Some((annotations, stats));
-                if input.is_empty() { Ok(()) } else { Err(DecodeError::Broken("they go on after their end")) }
+                if input.is_empty() {
+                    Ok(())
+                } else {
+                    Err(DecodeError::Broken("they go on after their end"))
+                }
             }
             _ => Err(DecodeError::Broken("a chunk is of an unknown kind")),
         }
@@ -215,14 +253,21 @@ impl Decoder {
 
     /// Returns the answer. Fails if the end chunk has not arrived.
     pub fn finish(self) -> Result<Answer, DecodeError> {
-        let (annotations, stats) = self.end.ok_or(DecodeError::Broken("their end is missing"))?;
-        Ok(Answer { value: Value::Matrix(self.series), annotations, stats })
+        let (annotations, stats) = self
+            .end
+            .ok_or(DecodeError::Broken("their end is missing"))?;
+        Ok(Answer {
+            value: Value::Matrix(self.series),
+            annotations,
+            stats,
+        })
     }
 
     /// Reads the sample count of each step.
     fn counted(&mut self, input: &mut Input<'_>) -> Result<Vec<(i64, u64)>, DecodeError> {
         let count = input.number()?;
-        self.reader.spend(count.min(self.steps).saturating_mul(POINT_BYTES))?;
+        self.reader
+            .spend(count.min(self.steps).saturating_mul(POINT_BYTES))?;
         let (mut counted, mut next) = (Vec::new(), 0u64);
         for _ in 0..count {
             let step = next.saturating_add(input.number()?);
@@ -241,7 +286,11 @@ impl Decoder {
                 return Err(DecodeError::Broken("series are not in order"));
             }
             self.next = (0, 0);
-            self.series.push(SeriesPoints { labels, floats: Vec::new(), histograms: Vec::new() });
+            self.series.push(SeriesPoints {
+                labels,
+                floats: Vec::new(),
+                histograms: Vec::new(),
+            });
         }
         for _ in 0..input.number()? {
             let (gap, length) = (input.number()?, input.number()?);
@@ -265,20 +314,31 @@ impl Decoder {
     }
 
     fn last(&mut self) -> Result<&mut SeriesPoints, DecodeError> {
-        self.series.last_mut().ok_or(DecodeError::Broken("points come before their series"))
+        self.series
+            .last_mut()
+            .ok_or(DecodeError::Broken("points come before their series"))
     }
 
     /// Returns the first step of a run of `length` steps after a gap.
     fn steps(&self, next: u64, gap: u64, length: u64) -> Result<u64, DecodeError> {
         let first = next.checked_add(gap).filter(|_| length > 0);
-        let end = first.and_then(|first| first.checked_add(length)).filter(|end| *end <= self.steps);
-        first.filter(|_| end.is_some()).ok_or(DecodeError::Broken("there are other steps than were asked for"))
+        let end = first
+            .and_then(|first| first.checked_add(length))
+            .filter(|end| *end <= self.steps);
+        first.filter(|_| end.is_some()).ok_or(DecodeError::Broken(
+            "there are other steps than were asked for",
+        ))
     }
 }
 
 fn read_end(input: &mut Input<'_>) -> Result<(Annotations, Stats), DecodeError> {
     let (samples, series, peak_points) = (input.number()?, input.number()?, input.number()?);
-    let stats = Stats { samples, series, peak_points, steps: Vec::new() };
+    let stats = Stats {
+        samples,
+        series,
+        peak_points,
+        steps: Vec::new(),
+    };
     let mut texts = || {
         let mut texts = Vec::new();
         for _ in 0..input.number()? {
@@ -290,10 +350,23 @@ fn read_end(input: &mut Input<'_>) -> Result<(Annotations, Stats), DecodeError> 
     let mut counted = Vec::new();
     for _ in 0..input.number()? {
         let detail = input.text()?.to_owned();
-        let mut place = || u32::try_from(input.number()?).map_err(|_| DecodeError::Broken("an info has no place"));
+        let mut place = || {
+            u32::try_from(input.number()?).map_err(|_| DecodeError::Broken("an info has no place"))
+        };
         let position = (place()?, place()?);
         let raised = Raised::read(input)?;
-        counted.push(Counted { detail, position, raised });
+        counted.push(Counted {
+            detail,
+            position,
+            raised,
+        });
     }
-    Ok((Annotations { warnings, infos, counted }, stats))
+    Ok((
+        Annotations {
+            warnings,
+            infos,
+            counted,
+        },
+        stats,
+    ))
 }

@@ -1,4 +1,5 @@
-//! A fold consumes series, and produces their values at each step or the aggregates of their groups.
+//! A fold consumes series, and produces their values at each step or the aggregates of their
+//! groups.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -41,9 +42,22 @@ impl Drop for Usage {
 impl Usage {
     pub(crate) fn new(params: &Params) -> Self {
         let [samples, series, points, peak] = [(); 4].map(|()| AtomicU64::new(0));
-        let Params { limits, count_steps, .. } = *params;
+        let Params {
+            limits,
+            count_steps,
+            ..
+        } = *params;
         let (cancel, memory) = (params.cancel.clone(), params.memory.clone());
-        Usage { samples, series, points, peak, limits, count_steps, cancel, memory }
+        Usage {
+            samples,
+            series,
+            points,
+            peak,
+            limits,
+            count_steps,
+            cancel,
+            memory,
+        }
     }
 
     pub(crate) fn check(&self) -> Result<(), Error> {
@@ -53,16 +67,34 @@ impl Usage {
         }
     }
 
-    fn count(&self, counter: &AtomicU64, more: u64, limit: u64, what: &'static str) -> Result<(), Error> {
+    fn count(
+        &self,
+        counter: &AtomicU64,
+        more: u64,
+        limit: u64,
+        what: &'static str,
+    ) -> Result<(), Error> {
         let total = counter.fetch_add(more, Relaxed).saturating_add(more);
-        if total > limit { Err(Error::Limit { what, reached: total, limit }) } else { Ok(()) }
+        if total > limit {
+            Err(Error::Limit {
+                what,
+                reached: total,
+                limit,
+            })
+        } else {
+            Ok(())
+        }
     }
 
-    /// Counts points in memory against the query's limit. Each series or group takes one point per step.
+    /// Counts points in memory against the query's limit. Each series or group takes one point per
+    /// step.
     pub(crate) fn keep(&self, points: usize) -> Result<(), Error> {
         let kept = self.count(&self.points, points as u64, self.limits.points, "points");
         self.peak.fetch_max(self.points.load(Relaxed), Relaxed);
-        let shared = self.memory.as_ref().map_or(Ok(()), |memory| memory.keep(points as u64));
+        let shared = self
+            .memory
+            .as_ref()
+            .map_or(Ok(()), |memory| memory.keep(points as u64));
         kept.and(shared)
     }
 
@@ -104,8 +136,8 @@ impl RawSeries {
     }
 }
 
-/// Accumulates some or all series of one selection. Each thread has its own fold. Folds are merged, or finished
-/// together.
+/// Accumulates some or all series of one selection. Each thread has its own fold. Folds are merged,
+/// or finished together.
 #[derive(Debug)]
 pub struct Fold {
     plan: Arc<Plan>,
@@ -115,7 +147,8 @@ pub struct Fold {
     pub(crate) groups: Option<Groups>,
     pub(crate) raw: Vec<RawSeries>,
     pub(crate) notes: Notes,
-    /// The number of samples that each step uses, if requested. Series kept as raw samples are counted later.
+    /// The number of samples that each step uses, if requested. Series kept as raw samples are
+    /// counted later.
     pub(crate) loaded: Option<Loaded>,
     scratch: Scratch,
     /// A reusable row for series that are added to a group.
@@ -125,12 +158,30 @@ pub struct Fold {
 impl Fold {
     pub(crate) fn new(plan: Arc<Plan>, usage: Arc<Usage>, leaf: usize) -> Self {
         let of = &plan.leaves[leaf];
-        let groups = of.group.clone().map(|group| Groups::new(group, of.window.grid.len));
+        let groups = of
+            .group
+            .clone()
+            .map(|group| Groups::new(group, of.window.grid.len));
         // All steps of a subquery share one sample counter.
-        let steps = if of.window.grid == plan.grid { plan.grid.len } else { 1 };
+        let steps = if of.window.grid == plan.grid {
+            plan.grid.len
+        } else {
+            1
+        };
         let loaded = usage.count_steps.then(|| Loaded::new(steps));
         let (rows, raw, notes, scratch) = (vec![], vec![], Notes::default(), Scratch::default());
-        Self { plan, usage, leaf, rows, groups, raw, notes, loaded, scratch, spare: None }
+        Self {
+            plan,
+            usage,
+            leaf,
+            rows,
+            groups,
+            raw,
+            notes,
+            loaded,
+            scratch,
+            spare: None,
+        }
     }
 
     /// Returns the index of this fold's selection.
@@ -138,8 +189,8 @@ impl Fold {
         self.leaf
     }
 
-    /// Adds a series. Push each series exactly once, with all its samples. Series may come in any order. Samples
-    /// outside the selection's window are harmless.
+    /// Adds a series. Push each series exactly once, with all its samples. Series may come in any
+    /// order. Samples outside the selection's window are harmless.
     pub fn push(&mut self, series: &Series) -> Result<(), Error> {
         self.usage.check()?;
         let weight: u64 = series.histograms.iter().map(|h| h.weight()).sum();
@@ -147,7 +198,10 @@ impl Fold {
         let plan = self.plan.clone();
         let leaf = &plan.leaves[self.leaf];
         let hinted = leaf.finds_resets.then(|| with_hints(series.histograms));
-        let series = &Series { histograms: hinted.as_deref().unwrap_or(series.histograms), ..*series };
+        let series = &Series {
+            histograms: hinted.as_deref().unwrap_or(series.histograms),
+            ..*series
+        };
         if matches!(leaf.read, Read::Raw) {
             self.usage.keep(series.values.len() + weight as usize)?;
             self.raw.push(raw(series));
@@ -192,7 +246,9 @@ impl Fold {
         match &leaf.read {
             Read::InfoTime if !series.histograms.is_empty() => {
                 let labels = series.labels;
-                Err(Error::Execution(format!("this should be an info metric, with float samples: {labels}")))
+                Err(Error::Execution(format!(
+                    "this should be an info metric, with float samples: {labels}"
+                )))
             }
             Read::Latest | Read::Time | Read::InfoTime => {
                 latest(leaf, series, row);
@@ -204,8 +260,8 @@ impl Fold {
             Read::Raw => Ok(()),
             Read::Smoothed | Read::Range(_) => {
                 // Ranges exclude staleness markers.
-                let stale =
-                    series.values.iter().any(|v| is_stale(*v)) || series.histograms.iter().any(|h| is_stale(h.sum));
+                let stale = series.values.iter().any(|v| is_stale(*v))
+                    || series.histograms.iter().any(|h| is_stale(h.sum));
                 let filtered;
                 let mut samples = if stale {
                     filtered = raw(series);
@@ -224,7 +280,18 @@ impl Fold {
                 match &leaf.read {
                     Read::Range(call) => {
                         let (scratch, cancel) = (&mut self.scratch, self.usage.cancel.as_deref());
-                        call.apply(&samples, row, Context { call, window, name, notes, scratch, cancel })
+                        call.apply(
+                            &samples,
+                            row,
+                            Context {
+                                call,
+                                window,
+                                name,
+                                notes,
+                                scratch,
+                                cancel,
+                            },
+                        )
                     }
                     _ => {
                         smoothed(leaf, &samples, name, row, notes);
@@ -238,7 +305,9 @@ impl Fold {
     /// Merges in another fold of the same selection.
     pub fn merge(&mut self, other: Self) -> Result<(), Error> {
         if self.leaf != other.leaf {
-            return Err(Error::execution("folds of different selections cannot be merged"));
+            return Err(Error::execution(
+                "folds of different selections cannot be merged",
+            ));
         }
         self.notes.merge(other.notes);
         self.rows.extend(other.rows);
@@ -257,7 +326,12 @@ impl Fold {
     /// Returns the number of points that this fold counts against the query's limit.
     pub(super) fn points(&self) -> usize {
         let raw = |one: &RawSeries| {
-            one.values.len() + one.histograms.iter().map(|histogram| histogram.weight() as usize).sum::<usize>()
+            one.values.len()
+                + one
+                    .histograms
+                    .iter()
+                    .map(|histogram| histogram.weight() as usize)
+                    .sum::<usize>()
         };
         self.groups.as_ref().map_or(0, Groups::points)
             + self.rows.iter().map(Row::points).sum::<usize>()
@@ -268,10 +342,20 @@ impl Fold {
 /// Fills in unknown reset hints by comparing each histogram with the previous one.
 fn with_hints(histograms: &[Arc<Histogram>]) -> Vec<Arc<Histogram>> {
     let (mut hinted, mut before) = (histograms.to_vec(), None);
-    for (histogram, hinted) in histograms.iter().zip(&mut hinted).filter(|(histogram, _)| !is_stale(histogram.sum)) {
-        if let Some(before) = before.replace(histogram).filter(|_| histogram.hint == ResetHint::Unknown) {
-            Arc::make_mut(hinted).hint =
-                if histogram.is_reset_after(before) { ResetHint::Reset } else { ResetHint::NotReset };
+    for (histogram, hinted) in histograms
+        .iter()
+        .zip(&mut hinted)
+        .filter(|(histogram, _)| !is_stale(histogram.sum))
+    {
+        if let Some(before) = before
+            .replace(histogram)
+            .filter(|_| histogram.hint == ResetHint::Unknown)
+        {
+            Arc::make_mut(hinted).hint = if histogram.is_reset_after(before) {
+                ResetHint::Reset
+            } else {
+                ResetHint::NotReset
+            };
         }
     }
     hinted
@@ -290,8 +374,20 @@ fn samples<'a>(series: &Series<'a>) -> Samples<'a> {
 
 /// Returns the samples of a series, without staleness markers.
 fn raw(series: &Series) -> RawSeries {
-    let floats = || series.timestamps.iter().zip(series.values).filter(|(_, value)| !is_stale(**value));
-    let pairs = || series.histogram_timestamps.iter().zip(series.histograms).filter(|(_, h)| !is_stale(h.sum));
+    let floats = || {
+        series
+            .timestamps
+            .iter()
+            .zip(series.values)
+            .filter(|(_, value)| !is_stale(**value))
+    };
+    let pairs = || {
+        series
+            .histogram_timestamps
+            .iter()
+            .zip(series.histograms)
+            .filter(|(_, h)| !is_stale(h.sum))
+    };
     RawSeries {
         labels: series.labels.clone(),
         times: floats().map(|(time, _)| *time).collect(),
@@ -301,7 +397,8 @@ fn raw(series: &Series) -> RawSeries {
     }
 }
 
-/// Sets the row's value at each step to the value or the time of the last sample within the lookback.
+/// Sets the row's value at each step to the value or the time of the last sample within the
+/// lookback.
 fn latest(leaf: &Leaf, series: &Series, row: &mut Row) {
     let (times, values) = (series.timestamps, series.values);
     let time = matches!(leaf.read, Read::Time | Read::InfoTime);
@@ -311,7 +408,11 @@ fn latest(leaf: &Leaf, series: &Series, row: &mut Row) {
         leaf.window.slide(times, |step, _, _, high| {
             let value = values[high - 1];
             if !is_stale(value) {
-                floats[step] = if time { seconds(times[high - 1]) } else { value };
+                floats[step] = if time {
+                    seconds(times[high - 1])
+                } else {
+                    value
+                };
             }
         });
         return;
@@ -319,7 +420,8 @@ fn latest(leaf: &Leaf, series: &Series, row: &mut Row) {
     let (histogram_times, histograms) = (series.histogram_timestamps, series.histograms);
     let samples = samples(series);
     let mut found = vec![];
-    leaf.window.slide_both(&samples, |step, _, f, h| found.push((step, f, h)));
+    leaf.window
+        .slide_both(&samples, |step, _, f, h| found.push((step, f, h)));
     for (step, f, h) in found {
         let float = (!f.is_empty()).then(|| f.end - 1);
         let histogram = (!h.is_empty()).then(|| h.end - 1);
@@ -345,11 +447,13 @@ fn latest(leaf: &Leaf, series: &Series, row: &mut Row) {
     }
 }
 
-/// Sets the row's value at each step by interpolating between the samples before and after the step.
+/// Sets the row's value at each step by interpolating between the samples before and after the
+/// step.
 fn smoothed(leaf: &Leaf, samples: &Samples, name: &str, row: &mut Row, notes: &mut Notes) {
     let span = leaf.selection.span;
     let mut found = vec![];
-    leaf.window.slide_both(samples, |step, at, f, h| found.push((step, at, f, h)));
+    leaf.window
+        .slide_both(samples, |step, at, f, h| found.push((step, at, f, h)));
     for (step, at, f, h) in found {
         if !f.is_empty() && !h.is_empty() {
             notes.add(Note::Mixed, span, name);
@@ -367,7 +471,8 @@ fn smoothed(leaf: &Leaf, samples: &Samples, name: &str, row: &mut Row, notes: &m
             }
         } else {
             let (times, histograms) = (&samples.histogram_times[h.clone()], &samples.histograms[h]);
-            if let Some(histogram) = smoothed_histogram(times, histograms, at, (span, name), notes) {
+            if let Some(histogram) = smoothed_histogram(times, histograms, at, (span, name), notes)
+            {
                 row.set_histogram(step, Arc::new(histogram));
             }
         }
@@ -387,12 +492,22 @@ fn smoothed_histogram(
     }
     let before = histograms.get(next.checked_sub(1)?)?;
     let Some(after) = histograms.get(next) else {
-        return Some(Histogram { hint: ResetHint::Unknown, ..(**before).clone() });
+        return Some(Histogram {
+            hint: ResetHint::Unknown,
+            ..(**before).clone()
+        });
     };
     if before.is_custom() != after.is_custom() {
         notes.add(Note::MixedBuckets, span, name);
         return None;
     }
     let counter = before.hint != ResetHint::Gauge || after.hint != ResetHint::Gauge;
-    super::widened::between((times[next - 1], before), (times[next], after), at, counter, notes, (span, name))
+    super::widened::between(
+        (times[next - 1], before),
+        (times[next], after),
+        at,
+        counter,
+        notes,
+        (span, name),
+    )
 }

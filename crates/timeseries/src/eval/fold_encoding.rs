@@ -1,7 +1,9 @@
-//! Encodes folds for another node, which merges them with its own and evaluates the rest of the plan.
+//! Encodes folds for another node, which merges them with its own and evaluates the rest of the
+//! plan.
 //!
-//! The stream has chunks of items, then an end chunk. Each fold starts with a header item, followed by its data items.
-//! The reader plans the query itself, and rejects data that does not fit its plan.
+//! The stream has chunks of items, then an end chunk. Each fold starts with a header item, followed
+//! by its data items. The reader plans the query itself, and rejects data that does not fit its
+//! plan.
 //!
 //! ```text
 //! chunk     0 texts* item*                        or 1 end
@@ -48,7 +50,8 @@ const FOLD_BYTES: u64 = 1024;
 /// The memory overhead of an annotation, in bytes.
 const NOTE_BYTES: u64 = 128;
 
-/// Returns a tag for the kind of a leaf's per-step data, and the bytes per step. Both nodes must agree on the tag.
+/// Returns a tag for the kind of a leaf's per-step data, and the bytes per step. Both nodes must
+/// agree on the tag.
 fn shape(leaf: &Leaf) -> (u8, usize) {
     match (&leaf.read, &leaf.group) {
         (Read::Raw, _) => (0, 0),
@@ -61,19 +64,39 @@ fn shape(leaf: &Leaf) -> (u8, usize) {
 }
 
 impl Evaluation {
-    /// Encodes folds and their resource usage, for the node that merges them and finishes the query.
+    /// Encodes folds and their resource usage, for the node that merges them and finishes the
+    /// query.
     pub fn encode(self, folds: Vec<Fold>) -> Result<FoldEncoder, Error> {
         let folds: Vec<Fold> = merged(&self.plan, folds)?.into_iter().flatten().collect();
         let usage = &self.usage;
-        let used = [&usage.samples, &usage.series, &usage.peak].map(|counter| counter.load(Relaxed));
+        let used =
+            [&usage.samples, &usage.series, &usage.peak].map(|counter| counter.load(Relaxed));
         let (folds, open, writer) = (folds.into_iter(), None, Writer::default());
-        Ok(FoldEncoder { plan: self.plan, folds, open, writer, used: Some(used) })
+        Ok(FoldEncoder {
+            plan: self.plan,
+            folds,
+            open,
+            writer,
+            used: Some(used),
+        })
     }
 
     /// Creates a decoder for another node's folds of this query. It holds at most `most_bytes`.
     pub fn decoder(&self, most_bytes: u64) -> FoldDecoder {
-        let (plan, usage, reader) = (self.plan.clone(), self.usage.clone(), Reader::new(most_bytes));
-        FoldDecoder { plan, usage, reader, folds: Vec::new(), next: None, loaded: 0, used: None }
+        let (plan, usage, reader) = (
+            self.plan.clone(),
+            self.usage.clone(),
+            Reader::new(most_bytes),
+        );
+        FoldDecoder {
+            plan,
+            usage,
+            reader,
+            folds: Vec::new(),
+            next: None,
+            loaded: 0,
+            used: None,
+        }
     }
 }
 
@@ -104,11 +127,16 @@ impl Iterator for FoldEncoder {
             let mut end = Output::default();
             end.byte(END);
             end.number(self.plan.leaves.len() as u64);
-            self.used.take()?.into_iter().for_each(|number| end.number(number));
+            self.used
+                .take()?
+                .into_iter()
+                .for_each(|number| end.number(number));
             return Some(end.finish());
         }
         while !self.writer.is_full() && self.open() {
-            let Some(mut open) = self.open.take() else { break };
+            let Some(mut open) = self.open.take() else {
+                break;
+            };
             if open.write(&self.plan, &mut self.writer) {
                 self.open = Some(open);
             }
@@ -123,7 +151,8 @@ struct Open {
     fold: Fold,
     notes: Vec<(Note, Span, String, Option<Raised>)>,
     begun: bool,
-    /// The index of the next series or group, and how many of its steps or samples are already written.
+    /// The index of the next series or group, and how many of its steps or samples are already
+    /// written.
     at: usize,
     written: (usize, usize),
     /// The number of steps whose sample counts are written.
@@ -133,7 +162,14 @@ struct Open {
 impl Open {
     fn new(mut fold: Fold) -> Self {
         let notes = std::mem::take(&mut fold.notes).into_entries().collect();
-        Self { fold, notes, begun: false, at: 0, written: (0, 0), loaded: 0 }
+        Self {
+            fold,
+            notes,
+            begun: false,
+            at: 0,
+            written: (0, 0),
+            loaded: 0,
+        }
     }
 
     /// Writes the next item. Returns false if none is left.
@@ -153,7 +189,13 @@ impl Open {
         {
             let (at, written) = (self.at, self.written.0);
             let cell = |step, out: &mut Output| groups.write(at, step, out);
-            let written = steps(writer, group, written..len, |step| groups.flags(at, step), cell);
+            let written = steps(
+                writer,
+                group,
+                written..len,
+                |step| groups.flags(at, step),
+                cell,
+            );
             self.go_on(written, len);
             return true;
         }
@@ -163,14 +205,24 @@ impl Open {
                 Some(histogram) => write_histogram(out, histogram),
                 None => out.float(row.floats[step]),
             };
-            let written = steps(writer, series, self.written.0..len, |step| flags(row, step), cell);
+            let written = steps(
+                writer,
+                series,
+                self.written.0..len,
+                |step| flags(row, step),
+                cell,
+            );
             self.go_on(written, len);
             return true;
         }
         if let Some(raw) = self.fold.raw.get(self.at) {
             let end = samples(writer, raw, self.written);
             let all = (raw.values.len(), raw.histograms.len());
-            (self.at, self.written) = if end == all { (self.at + 1, (0, 0)) } else { (self.at, end) };
+            (self.at, self.written) = if end == all {
+                (self.at + 1, (0, 0))
+            } else {
+                (self.at, end)
+            };
             return true;
         }
         if let Some((note, span, detail, raised)) = self.notes.pop() {
@@ -186,19 +238,29 @@ impl Open {
             }
             return true;
         }
-        let loaded = self.fold.loaded.as_ref().map_or(&[][..], |loaded| &loaded.steps()[self.loaded..]);
+        let loaded = self
+            .fold
+            .loaded
+            .as_ref()
+            .map_or(&[][..], |loaded| &loaded.steps()[self.loaded..]);
         let loaded = &loaded[..loaded.len().min(MANY)];
         if !loaded.is_empty() {
             writer.body.byte(LOADED);
             writer.body.number(loaded.len() as u64);
-            loaded.iter().for_each(|samples| writer.body.number(*samples));
+            loaded
+                .iter()
+                .for_each(|samples| writer.body.number(*samples));
             self.loaded += loaded.len();
         }
         !loaded.is_empty()
     }
 
     fn go_on(&mut self, written: usize, len: usize) {
-        (self.at, self.written.0) = if written == len { (self.at + 1, 0) } else { (self.at, written) };
+        (self.at, self.written.0) = if written == len {
+            (self.at + 1, 0)
+        } else {
+            (self.at, written)
+        };
     }
 }
 
@@ -263,16 +325,26 @@ fn samples(writer: &mut Writer, raw: &RawSeries, from: (usize, usize)) -> (usize
     }
     let floats = from.0..raw.values.len().min(from.0 + MANY);
     writer.body.number(floats.len() as u64);
-    let mut last = floats.start.checked_sub(1).map_or(0, |before| raw.times[before]);
-    for (time, value) in raw.times[floats.clone()].iter().zip(&raw.values[floats.clone()]) {
+    let mut last = floats
+        .start
+        .checked_sub(1)
+        .map_or(0, |before| raw.times[before]);
+    for (time, value) in raw.times[floats.clone()]
+        .iter()
+        .zip(&raw.values[floats.clone()])
+    {
         writer.body.signed(time.wrapping_sub(last));
         writer.body.float(*value);
         last = *time;
     }
     let (mut histograms, mut end) = (Output::default(), from.1);
-    let mut last = end.checked_sub(1).map_or(0, |before| raw.histogram_times[before]);
+    let mut last = end
+        .checked_sub(1)
+        .map_or(0, |before| raw.histogram_times[before]);
     for (time, histogram) in raw.histogram_times.iter().zip(&raw.histograms).skip(end) {
-        if writer.body.len() + histograms.len() >= CHUNK_BYTES && (end > from.1 || !floats.is_empty()) {
+        if writer.body.len() + histograms.len() >= CHUNK_BYTES
+            && (end > from.1 || !floats.is_empty())
+        {
             break;
         }
         histograms.signed(time.wrapping_sub(last));
@@ -324,15 +396,22 @@ impl FoldDecoder {
                     return Err(DecodeError::Broken("they are of another query"));
                 }
                 self.used = Some([input.number()?, input.number()?, input.number()?]);
-                if input.is_empty() { Ok(()) } else { Err(DecodeError::Broken("they go on after their end")) }
+                if input.is_empty() {
+                    Ok(())
+                } else {
+                    Err(DecodeError::Broken("they go on after their end"))
+                }
             }
             _ => Err(DecodeError::Broken("a chunk is of an unknown kind")),
         }
     }
 
-    /// Returns the decoded folds, and adds their resource usage to the evaluation. Call it after the end chunk.
+    /// Returns the decoded folds, and adds their resource usage to the evaluation. Call it after
+    /// the end chunk.
     pub fn finish(self) -> Result<Vec<Fold>, DecodeError> {
-        let [samples, series, peak] = self.used.ok_or(DecodeError::Broken("their end is missing"))?;
+        let [samples, series, peak] = self
+            .used
+            .ok_or(DecodeError::Broken("their end is missing"))?;
         self.usage.push(samples, series)?;
         self.usage.keep(self.folds.iter().map(Fold::points).sum())?;
         self.usage.peak.fetch_max(peak, Relaxed);
@@ -344,7 +423,10 @@ impl FoldDecoder {
         if kind == BEGIN {
             return self.begin(input);
         }
-        let fold = self.folds.last_mut().ok_or(DecodeError::Broken("something comes before its fold"))?;
+        let fold = self
+            .folds
+            .last_mut()
+            .ok_or(DecodeError::Broken("something comes before its fold"))?;
         let leaf = &self.plan.leaves[fold.leaf];
         let is_raw = matches!(leaf.read, Read::Raw);
         match kind {
@@ -356,20 +438,34 @@ impl FoldDecoder {
             NOTE => {
                 let note = Note::ALL.get(usize::from(input.byte()?));
                 let note = *note.ok_or(DecodeError::Broken("a note is unknown"))?;
-                let mut place =
-                    || usize::try_from(input.number()?).map_err(|_| DecodeError::Broken("a note has no place"));
-                let span = Span { start: place()?, end: place()? };
+                let mut place = || {
+                    usize::try_from(input.number()?)
+                        .map_err(|_| DecodeError::Broken("a note has no place"))
+                };
+                let span = Span {
+                    start: place()?,
+                    end: place()?,
+                };
                 let detail = input.text()?;
-                let raised = if input.byte()? == 0 { None } else { Some(Raised::read(input)?) };
+                let raised = if input.byte()? == 0 {
+                    None
+                } else {
+                    Some(Raised::read(input)?)
+                };
                 self.reader.spend(NOTE_BYTES + detail.len() as u64)?;
                 fold.notes.insert(note, span, detail, raised);
                 Ok(())
             }
             LOADED => {
-                let loaded = fold.loaded.as_mut().ok_or(DecodeError::Broken("nobody counts samples"))?;
+                let loaded = fold
+                    .loaded
+                    .as_mut()
+                    .ok_or(DecodeError::Broken("nobody counts samples"))?;
                 for _ in 0..input.number()? {
                     if self.loaded >= loaded.steps().len() {
-                        return Err(DecodeError::Broken("there are other steps than were asked for"));
+                        return Err(DecodeError::Broken(
+                            "there are other steps than were asked for",
+                        ));
                     }
                     loaded.add(self.loaded, input.number()?);
                     self.loaded += 1;
@@ -382,14 +478,18 @@ impl FoldDecoder {
 
     fn begin(&mut self, input: &mut Input<'_>) -> Result<(), DecodeError> {
         let (number, shaped, len) = (input.number()?, input.byte()?, input.number()?);
-        let number = usize::try_from(number).map_err(|_| DecodeError::Broken("a fold is of another query"))?;
+        let number = usize::try_from(number)
+            .map_err(|_| DecodeError::Broken("a fold is of another query"))?;
         let fits = |leaf: &&Leaf| shape(leaf).0 == shaped && leaf.window.grid.len as u64 == len;
         let in_order = self.folds.last().is_none_or(|last| last.leaf < number);
         if !in_order || self.plan.leaves.get(number).filter(fits).is_none() {
             return Err(DecodeError::Broken("a fold is of another query"));
         }
         let fold = Fold::new(self.plan.clone(), self.usage.clone(), number);
-        let steps = fold.loaded.as_ref().map_or(0, |loaded| loaded.steps().len() as u64);
+        let steps = fold
+            .loaded
+            .as_ref()
+            .map_or(0, |loaded| loaded.steps().len() as u64);
         self.reader.spend(FOLD_BYTES + 8 * steps)?;
         self.folds.push(fold);
         (self.next, self.loaded) = (None, 0);
@@ -413,16 +513,25 @@ fn read_steps(
             let at = match &mut fold.groups {
                 Some(groups) => groups.new_group(&labels, drop_name),
                 None => {
-                    fold.rows.push(Row { drop_name, ..Row::new(labels, len) });
+                    fold.rows.push(Row {
+                        drop_name,
+                        ..Row::new(labels, len)
+                    });
                     Some(fold.rows.len() - 1)
                 }
             };
             (at.ok_or(DecodeError::Broken("a group comes twice"))?, 0)
         }
         None => {
-            let (at, next) = next.ok_or(DecodeError::Broken("something goes on that has not begun"))?;
-            let step = usize::try_from(input.number()?).ok().filter(|step| (next..=len).contains(step));
-            (at, step.ok_or(DecodeError::Broken("steps are not in order"))?)
+            let (at, next) =
+                next.ok_or(DecodeError::Broken("something goes on that has not begun"))?;
+            let step = usize::try_from(input.number()?)
+                .ok()
+                .filter(|step| (next..=len).contains(step));
+            (
+                at,
+                step.ok_or(DecodeError::Broken("steps are not in order"))?,
+            )
         }
     };
     loop {
@@ -431,10 +540,16 @@ fn read_steps(
             return Ok(Some((at, step)));
         }
         let (gap, length) = (input.number()?, input.number()?);
-        let first = usize::try_from(gap).ok().and_then(|gap| step.checked_add(gap));
-        let end = first.zip(usize::try_from(length).ok()).and_then(|(first, length)| first.checked_add(length));
+        let first = usize::try_from(gap)
+            .ok()
+            .and_then(|gap| step.checked_add(gap));
+        let end = first
+            .zip(usize::try_from(length).ok())
+            .and_then(|(first, length)| first.checked_add(length));
         let steps = first.zip(end.filter(|end| *end <= len));
-        let (first, end) = steps.ok_or(DecodeError::Broken("there are other steps than were asked for"))?;
+        let (first, end) = steps.ok_or(DecodeError::Broken(
+            "there are other steps than were asked for",
+        ))?;
         for step in first..end {
             match (&mut fold.groups, flags) {
                 (Some(groups), _) => groups.read((at, step), flags, reader, input)?,
@@ -454,12 +569,25 @@ fn read_steps(
 }
 
 /// Reads samples of a new or continued series.
-fn read_samples(fold: &mut Fold, reader: &mut Reader, input: &mut Input<'_>) -> Result<(), DecodeError> {
+fn read_samples(
+    fold: &mut Fold,
+    reader: &mut Reader,
+    input: &mut Input<'_>,
+) -> Result<(), DecodeError> {
     if let Some(labels) = reader.labels(input)? {
         let (times, values, histogram_times, histograms) = (vec![], vec![], vec![], vec![]);
-        fold.raw.push(RawSeries { labels, times, values, histogram_times, histograms });
+        fold.raw.push(RawSeries {
+            labels,
+            times,
+            values,
+            histogram_times,
+            histograms,
+        });
     }
-    let raw = fold.raw.last_mut().ok_or(DecodeError::Broken("something goes on that has not begun"))?;
+    let raw = fold
+        .raw
+        .last_mut()
+        .ok_or(DecodeError::Broken("something goes on that has not begun"))?;
     for _ in 0..input.number()? {
         let time = next_time(&raw.times, input)?;
         let value = input.float()?;
@@ -479,7 +607,9 @@ fn read_samples(fold: &mut Fold, reader: &mut Reader, input: &mut Input<'_>) -> 
 /// Reads the time of the next sample, which is encoded relative to the last entry of `times`.
 fn next_time(times: &[i64], input: &mut Input<'_>) -> Result<i64, DecodeError> {
     let gap = input.signed()?;
-    let time = times.last().map_or(Some(gap), |last| last.checked_add(gap).filter(|time| time > last));
+    let time = times.last().map_or(Some(gap), |last| {
+        last.checked_add(gap).filter(|time| time > last)
+    });
     time.ok_or(DecodeError::Broken("samples are not in order"))
 }
 
@@ -489,6 +619,11 @@ mod tests {
 
     #[test]
     fn notes_are_numbered_as_they_are_declared() {
-        assert!(Note::ALL.iter().enumerate().all(|(number, note)| *note as usize == number));
+        assert!(
+            Note::ALL
+                .iter()
+                .enumerate()
+                .all(|(number, note)| *note as usize == number)
+        );
     }
 }

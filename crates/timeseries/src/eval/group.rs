@@ -1,4 +1,5 @@
-//! Aggregations that need only one running value per group and step. Each series is added as soon as it is read.
+//! Aggregations that need only one running value per group and step. Each series is added as soon
+//! as it is read.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -26,7 +27,10 @@ impl GroupBy {
         let mut labels = grouping.labels.clone();
         labels.sort();
         labels.dedup();
-        Self { without: grouping.without, labels }
+        Self {
+            without: grouping.without,
+            labels,
+        }
     }
 
     fn lists(&self, name: &str) -> bool {
@@ -35,19 +39,30 @@ impl GroupBy {
 
     /// Returns the labels of the group that `labels` belongs to.
     pub(crate) fn labels(&self, labels: &Labels) -> Labels {
-        labels.filter(|name| if self.without { !self.lists(name) && !is_metadata(name) } else { self.lists(name) })
+        labels.filter(|name| {
+            if self.without {
+                !self.lists(name) && !is_metadata(name)
+            } else {
+                self.lists(name)
+            }
+        })
     }
 
     /// Writes a key that is equal for all series of one group.
     pub(crate) fn key(&self, labels: &Labels, key: &mut Vec<u8>) {
         key.clear();
         if self.without {
-            for (name, value) in labels.iter().filter(|(name, _)| !self.lists(name) && !is_metadata(name)) {
+            for (name, value) in labels
+                .iter()
+                .filter(|(name, _)| !self.lists(name) && !is_metadata(name))
+            {
                 push(key, name);
                 push(key, value);
             }
         } else {
-            self.labels.iter().for_each(|name| push(key, labels.get(name)));
+            self.labels
+                .iter()
+                .for_each(|name| push(key, labels.get(name)));
         }
     }
 }
@@ -96,7 +111,18 @@ impl Groups {
         let cells = Cells::new(aggregation.op);
         let (places, histograms) = (HashMap::new(), HashMap::new());
         let (labels, drop_name, flags, key) = (vec![], vec![], vec![], vec![]);
-        Self { aggregation, len, places, labels, drop_name, cells, flags, histograms, weight: 0, key }
+        Self {
+            aggregation,
+            len,
+            places,
+            labels,
+            drop_name,
+            cells,
+            flags,
+            histograms,
+            weight: 0,
+            key,
+        }
     }
 
     /// Returns the number of points that these groups count against the query's limit.
@@ -137,24 +163,40 @@ impl Groups {
         let group = self.place(&row.labels);
         self.drop_name[group] |= row.drop_name;
         let cells = group * self.len..(group + 1) * self.len;
-        self.cells.add(cells.clone(), &row.floats, &mut self.flags[cells.clone()]);
+        self.cells
+            .add(cells.clone(), &row.floats, &mut self.flags[cells.clone()]);
         if let Some(histograms) = &row.histograms {
             for (step, histogram) in histograms.iter().enumerate() {
                 if let Some(histogram) = histogram {
-                    self.push_histogram(cells.start + step, histogram, row.labels.metric_name(), notes);
+                    self.push_histogram(
+                        cells.start + step,
+                        histogram,
+                        row.labels.metric_name(),
+                        notes,
+                    );
                 }
             }
         }
     }
 
-    fn push_histogram(&mut self, cell: usize, histogram: &Histogram, name: &str, notes: &mut Notes) {
+    fn push_histogram(
+        &mut self,
+        cell: usize,
+        histogram: &Histogram,
+        name: &str,
+        notes: &mut Notes,
+    ) {
         let aggregation = &self.aggregation;
         if self.cells.count(cell) {
             self.flags[cell] |= FLOAT;
             return;
         }
         if !self.cells.take_histograms() {
-            notes.add(Note::IgnoredInAggregation, aggregation.span, aggregation.op.as_str());
+            notes.add(
+                Note::IgnoredInAggregation,
+                aggregation.span,
+                aggregation.op.as_str(),
+            );
             return;
         }
         self.flags[cell] |= HISTOGRAM;
@@ -163,10 +205,14 @@ impl Groups {
                 self.weight += place.insert(HistogramCell::new(histogram)).weight();
                 Ok(Joined::default())
             }
-            Entry::Occupied(mut place) => place.get_mut().add(histogram, aggregation.op == AggregateOp::Avg),
+            Entry::Occupied(mut place) => place
+                .get_mut()
+                .add(histogram, aggregation.op == AggregateOp::Avg),
         };
         match added {
-            Ok(joined) if joined.reconciled => notes.add(Note::BucketsReconciled, aggregation.span, "aggregation"),
+            Ok(joined) if joined.reconciled => {
+                notes.add(Note::BucketsReconciled, aggregation.span, "aggregation")
+            }
             Ok(_) => {}
             Err(_) => {
                 notes.add(Note::MixedBuckets, aggregation.span, name);
@@ -177,7 +223,15 @@ impl Groups {
 
     /// Adds the groups of another fold.
     pub(crate) fn merge(&mut self, other: Self, notes: &mut Notes) {
-        let Self { labels, drop_name, cells, flags, mut histograms, len, .. } = other;
+        let Self {
+            labels,
+            drop_name,
+            cells,
+            flags,
+            mut histograms,
+            len,
+            ..
+        } = other;
         for (theirs, labels) in labels.iter().enumerate() {
             let ours = self.place(labels);
             self.drop_name[ours] |= drop_name[theirs];
@@ -196,7 +250,11 @@ impl Groups {
         match self.histograms.entry(at) {
             Entry::Vacant(place) => self.weight += place.insert(other).weight(),
             Entry::Occupied(mut place) => {
-                if place.get_mut().merge(other, self.aggregation.op == AggregateOp::Avg).is_err() {
+                if place
+                    .get_mut()
+                    .merge(other, self.aggregation.op == AggregateOp::Avg)
+                    .is_err()
+                {
                     notes.add(Note::MixedBuckets, self.aggregation.span, "");
                     self.flags[at] |= BROKEN;
                 }
@@ -218,7 +276,11 @@ impl Groups {
                     notes.add(Note::MixedAggregation, span, "");
                 } else if flags & FLOAT != 0 {
                     row.floats[step] = self.cells.value(op, cell);
-                } else if let Some(histograms) = self.histograms.remove(&cell).filter(|_| flags & BROKEN == 0) {
+                } else if let Some(histograms) = self
+                    .histograms
+                    .remove(&cell)
+                    .filter(|_| flags & BROKEN == 0)
+                {
                     if histograms.is_collision() {
                         notes.add(Note::ResetCollision, span, "aggregation");
                     }
@@ -247,7 +309,8 @@ impl Groups {
         })
     }
 
-    /// Returns flags for the kinds of values that a group has at a step. Zero means that there is nothing to encode.
+    /// Returns flags for the kinds of values that a group has at a step. Zero means that there is
+    /// nothing to encode.
     pub(super) fn flags(&self, group: usize, step: usize) -> u8 {
         self.flags[group * self.len + step]
     }

@@ -1,4 +1,5 @@
-//! Evaluates `histogram_quantile`, `histogram_quantiles` and `histogram_fraction` on native and classic histograms.
+//! Evaluates `histogram_quantile`, `histogram_quantiles` and `histogram_fraction` on native and
+//! classic histograms.
 
 use std::collections::HashMap;
 
@@ -14,13 +15,15 @@ const BOUND: &str = "le";
 
 /// The value to compute from each histogram.
 pub(crate) enum Question<'a> {
-    /// A quantile. For `histogram_quantiles`, also the label that identifies this quantile in the result.
+    /// A quantile. For `histogram_quantiles`, also the label that identifies this quantile in the
+    /// result.
     Quantile(&'a Steps, Option<(&'a str, String)>),
     /// The fraction of observations between two values.
     Fraction(&'a Steps, &'a Steps),
 }
 
-/// The series that make up one histogram: a native histogram series, one series per classic bucket, or both.
+/// The series that make up one histogram: a native histogram series, one series per classic bucket,
+/// or both.
 #[derive(Default)]
 struct Family {
     native: Option<usize>,
@@ -43,13 +46,22 @@ pub(crate) fn ask(
             let source = family.native.or(family.buckets.first().map(|b| b.1));
             let Some(source) = source else { continue };
             let labels = match question {
-                Question::Quantile(_, Some((name, text))) => labels.builder().set(name, text).build(),
+                Question::Quantile(_, Some((name, text))) => {
+                    labels.builder().set(name, text).build()
+                }
                 _ => labels.clone(),
             };
             let mut row = Row::new(labels, grid.len);
             row.drop_name = true;
             let name = rows[source].labels.metric_name();
-            let mut at = At { question, rows, family, name, span, notes };
+            let mut at = At {
+                question,
+                rows,
+                family,
+                name,
+                span,
+                notes,
+            };
             for step in 0..grid.len {
                 row.floats[step] = at.answer(step, grid.time(step));
             }
@@ -71,7 +83,11 @@ fn families(rows: &[Row], span: Span, notes: &mut Notes) -> Vec<(Labels, Family)
         })
     };
     for (i, row) in rows.iter().enumerate() {
-        if row.histograms.as_ref().is_some_and(|h| h.iter().any(Option::is_some)) {
+        if row
+            .histograms
+            .as_ref()
+            .is_some_and(|h| h.iter().any(Option::is_some))
+        {
             let at = place(row.labels.clone(), &mut families);
             families[at].1.native = Some(i);
         }
@@ -84,7 +100,11 @@ fn families(rows: &[Row], span: Span, notes: &mut Notes) -> Vec<(Labels, Family)
                 let at = place(row.labels.filter(|name| name != BOUND), &mut families);
                 families[at].1.buckets.push((upper, i));
             }
-            None => notes.add(Note::BadBucket, span, &format!("{}\n{bound}", row.labels.metric_name())),
+            None => notes.add(
+                Note::BadBucket,
+                span,
+                &format!("{}\n{bound}", row.labels.metric_name()),
+            ),
         }
     }
     families
@@ -101,7 +121,10 @@ struct At<'a> {
 
 impl At<'_> {
     fn answer(&mut self, step: usize, time: i64) -> f64 {
-        let native = self.family.native.and_then(|i| self.rows[i].histogram(step));
+        let native = self
+            .family
+            .native
+            .and_then(|i| self.rows[i].histogram(step));
         let present = |(bound, i): &(f64, usize)| {
             let count = self.rows[*i].floats[step];
             (!is_absent(count)).then_some((*bound, count))
@@ -110,13 +133,16 @@ impl At<'_> {
         match (native, buckets.is_empty()) {
             (None, true) => ABSENT,
             (Some(_), false) => {
-                self.notes.add(Note::MixedClassicNative, self.span, self.name);
+                self.notes
+                    .add(Note::MixedClassicNative, self.span, self.name);
                 ABSENT
             }
             (Some(histogram), true) => {
                 let (value, notice) = match self.question {
                     Question::Quantile(q, _) => histogram.quantile(q.at(step)),
-                    Question::Fraction(lower, upper) => histogram.fraction(lower.at(step), upper.at(step)),
+                    Question::Fraction(lower, upper) => {
+                        histogram.fraction(lower.at(step), upper.at(step))
+                    }
                 };
                 if let Some(notice) = notice {
                     let note = match notice {
@@ -129,7 +155,9 @@ impl At<'_> {
                 value
             }
             (None, false) => match self.question {
-                Question::Fraction(lower, upper) => classic::fraction(lower.at(step), upper.at(step), &mut buckets),
+                Question::Fraction(lower, upper) => {
+                    classic::fraction(lower.at(step), upper.at(step), &mut buckets)
+                }
                 Question::Quantile(q, _) => {
                     let (value, forced) = classic::quantile(q.at(step), &mut buckets);
                     if let Some(forced) = forced {

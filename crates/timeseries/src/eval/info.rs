@@ -1,5 +1,5 @@
-//! Evaluates `info(v, {labels})`. It adds the labels of info metrics, such as `target_info`, to the series of the same
-//! target.
+//! Evaluates `info(v, {labels})`. It adds the labels of info metrics, such as `target_info`, to the
+//! series of the same target.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -17,15 +17,21 @@ const TARGET: [&str; 2] = ["instance", "job"];
 pub struct Info {
     /// Conditions on the names of info metrics.
     names: Vec<Matcher>,
-    /// Matchers on the labels of info metrics. If there are any, only the labels that they name are added.
+    /// Matchers on the labels of info metrics. If there are any, only the labels that they name are
+    /// added.
     data: Vec<Matcher>,
 }
 
 impl Info {
     /// Creates the selection from the matchers in the second argument of `info()`.
     pub fn new(matchers: &[Matcher]) -> Self {
-        let (named, data): (Vec<Matcher>, Vec<Matcher>) = matchers.iter().cloned().partition(|m| m.name == METRIC_NAME);
-        let positive = named.iter().any(|m| matches!(m.op, MatchOp::Equal | MatchOp::Regex));
+        let (named, data): (Vec<Matcher>, Vec<Matcher>) = matchers
+            .iter()
+            .cloned()
+            .partition(|m| m.name == METRIC_NAME);
+        let positive = named
+            .iter()
+            .any(|m| matches!(m.op, MatchOp::Equal | MatchOp::Regex));
         let mut names = named;
         if names.is_empty() {
             names.push(Matcher::equal(METRIC_NAME, "target_info"));
@@ -40,8 +46,14 @@ impl Info {
         self.names.iter().chain(&self.data).cloned().collect()
     }
 
-    /// Adds the labels of the info series `infos` to the series in `base`. The values in `infos` must be sample times.
-    pub(crate) fn apply(&self, base: Vec<Row>, infos: &[Row], len: usize) -> Result<Vec<Row>, Error> {
+    /// Adds the labels of the info series `infos` to the series in `base`. The values in `infos`
+    /// must be sample times.
+    pub(crate) fn apply(
+        &self,
+        base: Vec<Row>,
+        infos: &[Row],
+        len: usize,
+    ) -> Result<Vec<Row>, Error> {
         let mut by_target: HashMap<Labels, Vec<usize>> = HashMap::new();
         for (i, info) in infos.iter().enumerate() {
             by_target.entry(target(&info.labels)).or_default().push(i);
@@ -55,13 +67,24 @@ impl Info {
                 continue;
             }
             let key = target(&row.labels);
-            let candidates = if key.is_empty() { None } else { by_target.get(&key) };
-            self.enrich(&row, candidates.map_or(&[], Vec::as_slice), infos, len, &mut rows)?;
+            let candidates = if key.is_empty() {
+                None
+            } else {
+                by_target.get(&key)
+            };
+            self.enrich(
+                &row,
+                candidates.map_or(&[], Vec::as_slice),
+                infos,
+                len,
+                &mut rows,
+            )?;
         }
         merge_same(rows).ok_or_else(same_labels)
     }
 
-    /// Adds info labels to a series. They can change over time, so each distinct label set gets a row.
+    /// Adds info labels to a series. They can change over time, so each distinct label set gets a
+    /// row.
     fn enrich(
         &self,
         row: &Row,
@@ -96,12 +119,16 @@ impl Info {
         Ok(())
     }
 
-    /// Merges a series' labels with those of its info series. Returns `None` if the matchers require an info series and
-    /// there is none.
+    /// Merges a series' labels with those of its info series. Returns `None` if the matchers
+    /// require an info series and there is none.
     fn labels(&self, row: &Row, chosen: &[usize], infos: &[Row]) -> Result<Option<Labels>, Error> {
         let mut added: BTreeMap<&str, &str> = BTreeMap::new();
         for info in chosen {
-            for (name, value) in infos[*info].labels.iter().filter(|(name, _)| !is_metadata(name)) {
+            for (name, value) in infos[*info]
+                .labels
+                .iter()
+                .filter(|(name, _)| !is_metadata(name))
+            {
                 if !self.data.is_empty() && !self.data.iter().any(|m| m.name == name) {
                     continue;
                 }

@@ -1,5 +1,6 @@
-//! Counts samples per step, as Prometheus does for `stats`. An instant selector counts its newest sample, a range all
-//! its samples, and a subquery its results. This needs an extra pass, so it runs only on request.
+//! Counts samples per step, as Prometheus does for `stats`. An instant selector counts its newest
+//! sample, a range all its samples, and a subquery its results. This needs an extra pass, so it
+//! runs only on request.
 
 use super::selection::is_stale;
 use super::window::{Samples, Window};
@@ -10,7 +11,8 @@ use crate::histogram::Histogram;
 pub(crate) struct Loaded(Vec<u64>);
 
 impl Loaded {
-    /// Creates one sample counter per step. If `steps` is 1, that counter gets the samples of all steps.
+    /// Creates one sample counter per step. If `steps` is 1, that counter gets the samples of all
+    /// steps.
     pub(crate) fn new(steps: usize) -> Self {
         Self(vec![0; steps.max(1)])
     }
@@ -21,7 +23,11 @@ impl Loaded {
     }
 
     pub(crate) fn add_all(&mut self, other: &Self) {
-        other.0.iter().enumerate().for_each(|(step, samples)| self.add(step, *samples));
+        other
+            .0
+            .iter()
+            .enumerate()
+            .for_each(|(step, samples)| self.add(step, *samples));
     }
 
     pub(crate) fn steps(&self) -> &[u64] {
@@ -43,9 +49,12 @@ impl Loaded {
         window.slide_both(samples, |step, _, floats, histograms| {
             let float = (!floats.is_empty()).then(|| floats.end - 1);
             let histogram = (!histograms.is_empty()).then(|| histograms.end - 1);
-            let is_newer = |h: usize| float.is_none_or(|f| samples.histogram_times[h] > samples.times[f]);
+            let is_newer =
+                |h: usize| float.is_none_or(|f| samples.histogram_times[h] > samples.times[f]);
             match (float, histogram.filter(|h| is_newer(*h))) {
-                (_, Some(h)) if !is_stale(samples.histograms[h].sum) => self.add(step, worth(&samples.histograms[h])),
+                (_, Some(h)) if !is_stale(samples.histograms[h].sum) => {
+                    self.add(step, worth(&samples.histograms[h]))
+                }
                 (Some(f), None) if !is_stale(samples.values[f]) => self.add(step, 1),
                 _ => {}
             }
@@ -55,11 +64,15 @@ impl Loaded {
     /// Counts all samples of each window. `samples` must not include staleness markers.
     pub(crate) fn all(&mut self, window: &Window, samples: &Samples) {
         if samples.histograms.is_empty() {
-            window.slide(samples.times, |step, _, low, high| self.add(step, (high - low) as u64));
+            window.slide(samples.times, |step, _, low, high| {
+                self.add(step, (high - low) as u64)
+            });
             return;
         }
         window.slide_both(samples, |step, _, floats, histograms| {
-            let histograms = samples.histograms[histograms].iter().map(|histogram| worth(histogram));
+            let histograms = samples.histograms[histograms]
+                .iter()
+                .map(|histogram| worth(histogram));
             self.add(step, floats.len() as u64 + histograms.sum::<u64>());
         });
     }
@@ -68,9 +81,15 @@ impl Loaded {
 /// A histogram counts as one sample per 16 bytes of its size in Prometheus.
 fn worth(histogram: &Histogram) -> u64 {
     let side = |buckets: &[(i32, f64)]| {
-        let gaps = buckets.windows(2).filter(|pair| pair[0].0 + 1 != pair[1].0).count();
+        let gaps = buckets
+            .windows(2)
+            .filter(|pair| pair[0].0 + 1 != pair[1].0)
+            .count();
         8 * (buckets.len() + gaps + usize::from(!buckets.is_empty()))
     };
-    let bytes = 168 + side(&histogram.positive) + side(&histogram.negative) + 8 * histogram.custom_values.len();
+    let bytes = 168
+        + side(&histogram.positive)
+        + side(&histogram.negative)
+        + 8 * histogram.custom_values.len();
     (bytes / 16) as u64
 }

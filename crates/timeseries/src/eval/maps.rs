@@ -1,4 +1,5 @@
-//! Transforms the values of one series, with a function or with an operator that has a scalar operand.
+//! Transforms the values of one series, with a function or with an operator that has a scalar
+//! operand.
 
 use super::annotations::Notes;
 use super::dates;
@@ -15,7 +16,11 @@ pub enum MapKind {
     /// Unary minus.
     Negate,
     /// A binary operator with one scalar operand, on either side.
-    Operator { op: BinaryOp, scalar_left: bool, return_bool: bool },
+    Operator {
+        op: BinaryOp,
+        scalar_left: bool,
+        return_bool: bool,
+    },
 }
 
 /// An operation and its scalar arguments.
@@ -130,7 +135,11 @@ impl Map {
                 }
                 true
             }
-            MapKind::Operator { op, scalar_left, return_bool } => {
+            MapKind::Operator {
+                op,
+                scalar_left,
+                return_bool,
+            } => {
                 self.operator(op, scalar_left, return_bool, row, notes);
                 op.changes_metric() || return_bool
             }
@@ -147,10 +156,21 @@ impl Map {
             }
             return;
         }
-        use Function::{HistogramAvg, HistogramCount, HistogramStddev, HistogramStdvar, HistogramSum};
-        if matches!(function, HistogramAvg | HistogramCount | HistogramStddev | HistogramStdvar | HistogramSum) {
+        use Function::{
+            HistogramAvg, HistogramCount, HistogramStddev, HistogramStdvar, HistogramSum,
+        };
+        if matches!(
+            function,
+            HistogramAvg | HistogramCount | HistogramStddev | HistogramStdvar | HistogramSum
+        ) {
             row.floats.fill(ABSENT);
-            for (step, histogram) in row.histograms.take().into_iter().flat_map(|h| h.into_iter()).enumerate() {
+            for (step, histogram) in row
+                .histograms
+                .take()
+                .into_iter()
+                .flat_map(|h| h.into_iter())
+                .enumerate()
+            {
                 let Some(h) = histogram else { continue };
                 row.floats[step] = match function {
                     HistogramAvg => h.sum / h.count,
@@ -168,7 +188,12 @@ impl Map {
             row.map_floats(change);
             return;
         }
-        for (step, value) in row.floats.iter_mut().enumerate().filter(|(_, value)| !is_absent(**value)) {
+        for (step, value) in row
+            .floats
+            .iter_mut()
+            .enumerate()
+            .filter(|(_, value)| !is_absent(**value))
+        {
             *value = match function {
                 Function::Clamp => clamp(*value, params[0].at(step), params[1].at(step)),
                 Function::ClampMin => clamp(*value, params[0].at(step), f64::INFINITY),
@@ -182,7 +207,14 @@ impl Map {
         }
     }
 
-    fn operator(&self, op: BinaryOp, scalar_left: bool, return_bool: bool, row: &mut Row, notes: &mut Notes) {
+    fn operator(
+        &self,
+        op: BinaryOp,
+        scalar_left: bool,
+        return_bool: bool,
+        row: &mut Row,
+        notes: &mut Notes,
+    ) {
         let scalar = &self.params[0];
         let trims = matches!(op, BinaryOp::TrimUpper | BinaryOp::TrimLower);
         if op == BinaryOp::Default {
@@ -193,7 +225,11 @@ impl Map {
             if is_absent(*value) {
                 continue;
             }
-            let (a, b) = if scalar_left { (scalar.at(step), *value) } else { (*value, scalar.at(step)) };
+            let (a, b) = if scalar_left {
+                (scalar.at(step), *value)
+            } else {
+                (*value, scalar.at(step))
+            };
             if trims {
                 let _nothing = point_op(op, &Point::Float(a), &Point::Float(b), self.span, notes);
                 *value = ABSENT;
@@ -207,11 +243,19 @@ impl Map {
             return;
         }
         for step in 0..row.floats.len() {
-            let Some(histogram) = row.histogram(step).cloned() else { continue };
+            let Some(histogram) = row.histogram(step).cloned() else {
+                continue;
+            };
             let (vector, scalar) = (Point::Histogram(histogram), Point::Float(scalar.at(step)));
-            let (a, b) = if scalar_left { (&scalar, &vector) } else { (&vector, &scalar) };
+            let (a, b) = if scalar_left {
+                (&scalar, &vector)
+            } else {
+                (&vector, &scalar)
+            };
             let point = match point_op(op, a, b, self.span, notes) {
-                Outcome::Value(_, holds) if return_bool => Some(Point::Float(f64::from(u8::from(holds)))),
+                Outcome::Value(_, holds) if return_bool => {
+                    Some(Point::Float(f64::from(u8::from(holds))))
+                }
                 Outcome::Value(point, true) => Some(point),
                 Outcome::Value(_, false) | Outcome::Nothing => None,
             };

@@ -1,10 +1,11 @@
 //! Evaluates a query: plans it, folds its series, and computes the answer.
 //!
-//! A language compiles its query to a `plan` whose leaves are selectors. A `fold` turns each series into a row of
-//! values by step (`window`, `range`, `rate`, `range_histogram`, `widened`), transforms it (`maps`) and adds it to its
-//! group (`group`). `run` evaluates the nodes above the leaves (`binary`, `topk`, `names`, `histograms`, `info`). The
-//! result is an `answer` with `annotations`, which `parts` splits by steps. `encoding` serializes answers, and
-//! `fold_encoding` serializes folds. Both use `chunks` and `bytes`.
+//! A language compiles its query to a `plan` whose leaves are selectors. A `fold` turns each series
+//! into a row of values by step (`window`, `range`, `rate`, `range_histogram`, `widened`),
+//! transforms it (`maps`) and adds it to its group (`group`). `run` evaluates the nodes above the
+//! leaves (`binary`, `topk`, `names`, `histograms`, `info`). The result is an `answer` with
+//! `annotations`, which `parts` splits by steps. `encoding` serializes answers, and `fold_encoding`
+//! serializes folds. Both use `chunks` and `bytes`.
 
 mod annotations;
 mod answer;
@@ -72,7 +73,11 @@ pub struct Limits {
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { samples: u64::MAX, series: u64::MAX, points: u64::MAX }
+        Self {
+            samples: u64::MAX,
+            series: u64::MAX,
+            points: u64::MAX,
+        }
     }
 }
 
@@ -104,7 +109,8 @@ pub struct Params {
     pub cancel: Option<Arc<AtomicBool>>,
     /// The shared memory budget. Every point that the query holds in memory counts against it.
     pub memory: Option<Arc<dyn Memory>>,
-    /// Whether to return a matrix even for one step, as for a range query whose end equals its start.
+    /// Whether to return a matrix even for one step, as for a range query whose end equals its
+    /// start.
     pub range_query: bool,
     /// Whether to count the samples that each step uses, for [`Stats::steps`].
     pub count_steps: bool,
@@ -132,7 +138,12 @@ impl Params {
 
     /// Creates a range query with Prometheus' lookback of 5 minutes.
     pub fn range(start_ms: i64, end_ms: i64, step_ms: i64) -> Self {
-        Self { end_ms, step_ms, range_query: true, ..Self::instant(start_ms) }
+        Self {
+            end_ms,
+            step_ms,
+            range_query: true,
+            ..Self::instant(start_ms)
+        }
     }
 
     fn check(&self) -> Result<(), Error> {
@@ -141,7 +152,9 @@ impl Params {
             return wrong("end timestamp must not be before start time");
         }
         if self.step_ms <= 0 && (self.range_query || self.end_ms > self.start_ms) {
-            return wrong("zero or negative query resolution step widths are not accepted. Try a positive integer");
+            return wrong(
+                "zero or negative query resolution step widths are not accepted. Try a positive integer",
+            );
         }
         if self.lookback_ms <= 0 || self.subquery_step_ms <= 0 {
             return wrong("lookback and the step of subqueries must be greater than 0");
@@ -187,21 +200,58 @@ impl Evaluation {
         let is_range = params.range_query || params.end_ms > params.start_ms;
         if is_range && matches!(kind, Type::String | Type::Matrix) {
             let kind = kind.name();
-            let message = format!("invalid expression type {kind:?} for range query, must be Scalar or instant Vector");
+            let message = format!(
+                "invalid expression type {kind:?} for range query, must be Scalar or instant Vector"
+            );
             return Err(Error::Params(message));
         }
         let usage = Usage::new(&params);
         let steps = ((params.end_ms - params.start_ms) / params.step_ms.max(1) + 1) as u64;
         if steps > params.limits.points {
-            return Err(Error::Limit { what: "points", reached: steps, limit: params.limits.points });
+            return Err(Error::Limit {
+                what: "points",
+                reached: steps,
+                limit: params.limits.points,
+            });
         }
-        let grid = Grid { start: params.start_ms, step: params.step_ms.max(1), len: steps as usize };
-        let mut builder = Builder { params, leaves: Vec::new(), usage };
-        let Compiled { root, is_ordered, slack_ms, size } = query.compile(&mut builder, grid)?;
-        let plan = Plan { leaves: builder.leaves, root, grid };
-        let selections = plan.leaves.iter().map(|leaf| leaf.selection.clone()).collect();
+        let grid = Grid {
+            start: params.start_ms,
+            step: params.step_ms.max(1),
+            len: steps as usize,
+        };
+        let mut builder = Builder {
+            params,
+            leaves: Vec::new(),
+            usage,
+        };
+        let Compiled {
+            root,
+            is_ordered,
+            slack_ms,
+            size,
+        } = query.compile(&mut builder, grid)?;
+        let plan = Plan {
+            leaves: builder.leaves,
+            root,
+            grid,
+        };
+        let selections = plan
+            .leaves
+            .iter()
+            .map(|leaf| leaf.selection.clone())
+            .collect();
         let (plan, usage) = (Arc::new(plan), Arc::new(builder.usage));
-        Ok(Self { text: query.text().to_owned(), kind, is_ordered, size, plan, usage, selections, is_range, slack_ms })
+        Ok(Self {
+            text: query.text().to_owned(),
+            kind,
+            is_ordered,
+            size,
+            plan,
+            usage,
+            selections,
+            is_range,
+            slack_ms,
+        })
     }
 
     /// Returns the selections to read and fold. Empty for a query such as `1 + 1`.
@@ -209,27 +259,53 @@ impl Evaluation {
         &self.selections
     }
 
-    /// Returns how far a step looks back and ahead for samples, in milliseconds. The second value is negative if a step
-    /// uses only older samples. Valid only if the query reads series and [`Compile::is_divisible`] is true.
+    /// Returns how far a step looks back and ahead for samples, in milliseconds. The second value
+    /// is negative if a step uses only older samples. Valid only if the query reads series and
+    /// [`Compile::is_divisible`] is true.
     pub fn reach_ms(&self) -> Option<(i64, i64)> {
-        let (first, last) = (self.plan.grid.start, self.plan.grid.time(self.plan.grid.len.saturating_sub(1)));
-        let min = self.selections.iter().map(|selection| selection.min_ms).min()?;
-        let max = self.selections.iter().map(|selection| selection.max_ms).max()?;
+        let (first, last) = (
+            self.plan.grid.start,
+            self.plan.grid.time(self.plan.grid.len.saturating_sub(1)),
+        );
+        let min = self
+            .selections
+            .iter()
+            .map(|selection| selection.min_ms)
+            .min()?;
+        let max = self
+            .selections
+            .iter()
+            .map(|selection| selection.max_ms)
+            .max()?;
         let wider = |ms: i64| ms.saturating_add(self.slack_ms);
-        Some((wider(first.saturating_sub(min)), wider(max.saturating_sub(last))))
+        Some((
+            wider(first.saturating_sub(min)),
+            wider(max.saturating_sub(last)),
+        ))
     }
 
-    /// Creates a fold for a selection. Use one per thread. Returns `None` if the index is out of range.
+    /// Creates a fold for a selection. Use one per thread. Returns `None` if the index is out of
+    /// range.
     pub fn fold(&self, selection: usize) -> Option<Fold> {
-        (selection < self.plan.leaves.len()).then(|| Fold::new(self.plan.clone(), self.usage.clone(), selection))
+        (selection < self.plan.leaves.len())
+            .then(|| Fold::new(self.plan.clone(), self.usage.clone(), selection))
     }
 
     /// Predicts the data that a selection's folds would keep for these series.
-    pub fn keeps<'a>(&self, selection: usize, series: impl ExactSizeIterator<Item = &'a Labels>) -> Keeps {
+    pub fn keeps<'a>(
+        &self,
+        selection: usize,
+        series: impl ExactSizeIterator<Item = &'a Labels>,
+    ) -> Keeps {
         match self.plan.leaves.get(selection) {
-            Some(Leaf { read: Read::Raw, .. }) | None => Keeps::Samples,
+            Some(Leaf {
+                read: Read::Raw, ..
+            })
+            | None => Keeps::Samples,
             Some(Leaf { group: None, .. }) => Keeps::Series(series.len()),
-            Some(Leaf { group: Some(group), .. }) => {
+            Some(Leaf {
+                group: Some(group), ..
+            }) => {
                 let (mut keys, mut key) = (HashSet::new(), Vec::new());
                 for labels in series {
                     group.by.key(labels, &mut key);
@@ -242,14 +318,15 @@ impl Evaluation {
         }
     }
 
-    /// Estimates how many values [`Evaluation::finish`] will process. Returns `None` for subqueries, which have their
-    /// own steps, and for `@`, whose result is repeated.
+    /// Estimates how many values [`Evaluation::finish`] will process. Returns `None` for
+    /// subqueries, which have their own steps, and for `@`, whose result is repeated.
     pub fn work(&self) -> Option<u64> {
         let vectors = (self.plan.grid.len as u64).saturating_mul(self.size?);
         Some(self.usage.points.load(Relaxed).saturating_add(vectors))
     }
 
-    /// Computes the answer from the folds of all selections. A selection without series needs no fold.
+    /// Computes the answer from the folds of all selections. A selection without series needs no
+    /// fold.
     pub fn finish(self, folds: Vec<Fold>) -> Result<Answer, Error> {
         let mut run = run::Run::new(&self.plan, &self.usage, folds)?;
         let value = if let Some(series) = run.matrix(&self.plan.grid)? {
@@ -263,13 +340,22 @@ impl Evaluation {
             }
         };
         let grid = &self.plan.grid;
-        let steps = run.loaded.iter().flat_map(|loaded| loaded.steps().iter().enumerate());
+        let steps = run
+            .loaded
+            .iter()
+            .flat_map(|loaded| loaded.steps().iter().enumerate());
         let stats = Stats {
-            steps: steps.map(|(step, samples)| (grid.time(step), *samples)).collect(),
+            steps: steps
+                .map(|(step, samples)| (grid.time(step), *samples))
+                .collect(),
             samples: self.usage.samples.load(Relaxed),
             series: self.usage.series.load(Relaxed),
             peak_points: self.usage.peak.load(Relaxed),
         };
-        Ok(Answer { value, annotations: run.notes.finish(&self.text), stats })
+        Ok(Answer {
+            value,
+            annotations: run.notes.finish(&self.text),
+            stats,
+        })
     }
 }

@@ -9,22 +9,36 @@ use crate::error::Error;
 use crate::labels::{Labels, METRIC_NAME, is_label_name, is_metadata};
 use crate::matcher::{MatchOp, Matcher, anchored_regex};
 
-/// The maximum length of a generated label, in bytes. Each nested function call could double the length.
+/// The maximum length of a generated label, in bytes. Each nested function call could double the
+/// length.
 const LONGEST: usize = 1 << 20;
 /// This many bytes of generated labels count as one point against the limit.
 const BYTES_PER_POINT: usize = 4;
 
 /// Evaluates `label_replace(rows, to, replacement, from, pattern)`.
-pub(crate) fn label_replace(mut rows: Vec<Row>, texts: &[String], usage: &Usage) -> Result<Vec<Row>, Error> {
-    let [to, replacement, from, pattern] = texts else { return Ok(rows) };
-    let compiled = anchored_regex(pattern)
-        .map_err(|_| Error::execution(format!("invalid regular expression in label_replace(): {pattern}")))?;
+pub(crate) fn label_replace(
+    mut rows: Vec<Row>,
+    texts: &[String],
+    usage: &Usage,
+) -> Result<Vec<Row>, Error> {
+    let [to, replacement, from, pattern] = texts else {
+        return Ok(rows);
+    };
+    let compiled = anchored_regex(pattern).map_err(|_| {
+        Error::execution(format!(
+            "invalid regular expression in label_replace(): {pattern}"
+        ))
+    })?;
     if !is_label_name(to) {
-        return Err(Error::execution(format!("invalid destination label name in label_replace(): {to}")));
+        return Err(Error::execution(format!(
+            "invalid destination label name in label_replace(): {to}"
+        )));
     }
     for row in &mut rows {
         let value = row.labels.get(from).to_owned();
-        let Some(found) = compiled.captures(&value) else { continue };
+        let Some(found) = compiled.captures(&value) else {
+            continue;
+        };
         let mut new = String::new();
         if !expand(replacement, &found, &mut new) {
             return Err(too_long("label_replace", to));
@@ -34,8 +48,8 @@ pub(crate) fn label_replace(mut rows: Vec<Row>, texts: &[String], usage: &Usage)
     merge_same(rows).ok_or_else(super::binary::same_labels)
 }
 
-/// Replaces `$1`, `${1}` and `$name` with captures. As in Go, the longest possible name is used. Returns false if the
-/// result is too long.
+/// Replaces `$1`, `${1}` and `$name` with captures. As in Go, the longest possible name is used.
+/// Returns false if the result is too long.
 fn expand(template: &str, found: &regex::Captures, text: &mut String) -> bool {
     let mut rest = template;
     while let Some(at) = rest.find('$') {
@@ -50,7 +64,9 @@ fn expand(template: &str, found: &regex::Captures, text: &mut String) -> bool {
             continue;
         }
         let is_part = |c: char| c.is_alphanumeric() || c == '_';
-        let braced = rest.strip_prefix('{').and_then(|inner| inner.split_once('}'));
+        let braced = rest
+            .strip_prefix('{')
+            .and_then(|inner| inner.split_once('}'));
         let (name, after) = match braced {
             Some((name, after)) => (name, after),
             None => rest.split_at(rest.find(|c| !is_part(c)).unwrap_or(rest.len())),
@@ -87,13 +103,23 @@ fn set_label(row: &mut Row, name: &str, value: &str, usage: &Usage) -> Result<()
 }
 
 /// Evaluates `label_join(rows, to, separator, from...)`.
-pub(crate) fn label_join(mut rows: Vec<Row>, texts: &[String], usage: &Usage) -> Result<Vec<Row>, Error> {
-    let [to, separator, from @ ..] = texts else { return Ok(rows) };
+pub(crate) fn label_join(
+    mut rows: Vec<Row>,
+    texts: &[String],
+    usage: &Usage,
+) -> Result<Vec<Row>, Error> {
+    let [to, separator, from @ ..] = texts else {
+        return Ok(rows);
+    };
     if let Some(wrong) = from.iter().find(|name| !is_label_name(name)) {
-        return Err(Error::execution(format!("invalid source label name in label_join(): {wrong}")));
+        return Err(Error::execution(format!(
+            "invalid source label name in label_join(): {wrong}"
+        )));
     }
     if !is_label_name(to) {
-        return Err(Error::execution(format!("invalid destination label name in label_join(): {to}")));
+        return Err(Error::execution(format!(
+            "invalid destination label name in label_join(): {to}"
+        )));
     }
     for row in &mut rows {
         let parts: Vec<&str> = from.iter().map(|name| row.labels.get(name)).collect();
@@ -127,7 +153,11 @@ pub(crate) fn sort(function: Function, rows: &mut Vec<Row>, labels: &[String]) {
     }
     rows.sort_by(|a, b| {
         let by_label = |name: &String| natural(a.labels.get(name), b.labels.get(name));
-        let order = labels.iter().map(by_label).find(|order| order.is_ne()).unwrap_or_else(|| a.labels.cmp(&b.labels));
+        let order = labels
+            .iter()
+            .map(by_label)
+            .find(|order| order.is_ne())
+            .unwrap_or_else(|| a.labels.cmp(&b.labels));
         if descending { order.reverse() } else { order }
     });
 }
@@ -140,11 +170,19 @@ fn natural(a: &str, b: &str) -> Ordering {
         let (i, j) = (digits(a), digits(b));
         if i > 0 && j > 0 {
             let strip = |text: &[u8], to: usize| {
-                let zeros = text[..to].iter().take_while(|c| **c == b'0').count().min(to - 1);
+                let zeros = text[..to]
+                    .iter()
+                    .take_while(|c| **c == b'0')
+                    .count()
+                    .min(to - 1);
                 text[zeros..to].to_vec()
             };
             let (x, y) = (strip(a, i), strip(b, j));
-            let order = x.len().cmp(&y.len()).then_with(|| x.cmp(&y)).then_with(|| i.cmp(&j));
+            let order = x
+                .len()
+                .cmp(&y.len())
+                .then_with(|| x.cmp(&y))
+                .then_with(|| i.cmp(&j));
             if order.is_ne() {
                 return order;
             }
@@ -163,18 +201,24 @@ fn natural(a: &str, b: &str) -> Ordering {
     }
 }
 
-/// Returns the labels of the result of `absent`. Each equality matcher gives one label, unless a later matcher has the
-/// same label name.
+/// Returns the labels of the result of `absent`. Each equality matcher gives one label, unless a
+/// later matcher has the same label name.
 pub fn absent_labels(matchers: &[Matcher]) -> Labels {
     let mut pinned: Vec<(&str, Option<&str>)> = vec![];
     for matcher in matchers.iter().filter(|m| !is_metadata(&m.name)) {
         match pinned.iter_mut().find(|(name, _)| *name == matcher.name) {
             Some((_, value)) => *value = None,
-            None if matcher.op == MatchOp::Equal => pinned.push((&matcher.name, Some(&matcher.value))),
+            None if matcher.op == MatchOp::Equal => {
+                pinned.push((&matcher.name, Some(&matcher.value)))
+            }
             None => {}
         }
     }
-    Labels::new(pinned.into_iter().filter_map(|(name, value)| Some((name, value?))))
+    Labels::new(
+        pinned
+            .into_iter()
+            .filter_map(|(name, value)| Some((name, value?))),
+    )
 }
 
 #[cfg(test)]
@@ -183,7 +227,14 @@ mod tests {
 
     #[test]
     fn natural_order() {
-        for (a, b) in [("a9", "a10"), ("1", "2"), ("", "a"), ("a", "b"), ("a1b", "a1c"), ("2", "10")] {
+        for (a, b) in [
+            ("a9", "a10"),
+            ("1", "2"),
+            ("", "a"),
+            ("a", "b"),
+            ("a1b", "a1c"),
+            ("2", "10"),
+        ] {
             assert_eq!(natural(a, b), Ordering::Less, "{a} {b}");
         }
         assert_eq!(natural("a01", "a01"), Ordering::Equal);
@@ -193,8 +244,15 @@ mod tests {
     fn templates_expand_as_in_go() {
         let regex = regex::Regex::new("^(?<first>a)(b)$").unwrap();
         let found = regex.captures("ab").unwrap();
-        let cases =
-            [("$1-$2", "a-b"), ("${1}x", "ax"), ("$1x", ""), ("$first", "a"), ("$$", "$"), ("$", "$"), ("$9", "")];
+        let cases = [
+            ("$1-$2", "a-b"),
+            ("${1}x", "ax"),
+            ("$1x", ""),
+            ("$first", "a"),
+            ("$$", "$"),
+            ("$", "$"),
+            ("$9", ""),
+        ];
         for (template, expected) in cases {
             let mut text = String::new();
             assert!(expand(template, &found, &mut text));
@@ -203,6 +261,8 @@ mod tests {
         let long = "a".repeat(LONGEST);
         let whole = regex::Regex::new("(.*)").unwrap();
         let found = whole.captures(&long).unwrap();
-        assert!(expand("$1", &found, &mut String::new()) && !expand("$1.", &found, &mut String::new()));
+        assert!(
+            expand("$1", &found, &mut String::new()) && !expand("$1.", &found, &mut String::new())
+        );
     }
 }

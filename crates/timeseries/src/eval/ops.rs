@@ -56,7 +56,13 @@ pub(crate) enum Outcome {
 }
 
 /// Applies an operator to two values, which may be histograms.
-pub(crate) fn point_op(op: BinaryOp, a: &Point, b: &Point, span: Span, notes: &mut Notes) -> Outcome {
+pub(crate) fn point_op(
+    op: BinaryOp,
+    a: &Point,
+    b: &Point,
+    span: Span,
+    notes: &mut Notes,
+) -> Outcome {
     use BinaryOp::{Add, Div, Equal, Mul, NotEqual, Sub, TrimLower, TrimUpper};
     let histogram = |h| Outcome::Value(Point::Histogram(Arc::new(h)), true);
     match (a, b, op) {
@@ -67,7 +73,8 @@ pub(crate) fn point_op(op: BinaryOp, a: &Point, b: &Point, span: Span, notes: &m
                 Outcome::Value(Point::Float(float_op(op, *a, *b)), true)
             }
         }
-        (Point::Float(factor), Point::Histogram(h), Mul) | (Point::Histogram(h), Point::Float(factor), Mul) => {
+        (Point::Float(factor), Point::Histogram(h), Mul)
+        | (Point::Histogram(h), Point::Float(factor), Mul) => {
             let mut h = (**h).clone();
             h.scale(*factor);
             h.compact();
@@ -86,7 +93,11 @@ pub(crate) fn point_op(op: BinaryOp, a: &Point, b: &Point, span: Span, notes: &m
         }
         (Point::Histogram(a), Point::Histogram(b), Add | Sub) => {
             let mut h = (**a).clone();
-            let (joined, what) = if op == Add { (h.add(b), "addition") } else { (h.subtract(b), "subtraction") };
+            let (joined, what) = if op == Add {
+                (h.add(b), "addition")
+            } else {
+                (h.subtract(b), "subtraction")
+            };
             let Ok(joined) = joined else {
                 notes.add(Note::IncompatibleBuckets, span, op.as_str());
                 return Outcome::Nothing;
@@ -107,7 +118,13 @@ pub(crate) fn point_op(op: BinaryOp, a: &Point, b: &Point, span: Span, notes: &m
             Outcome::Value(Point::Histogram(a.clone()), a.same(b) == (op == Equal))
         }
         _ => {
-            let kind = |point: &Point| if matches!(point, Point::Float(_)) { "float" } else { "histogram" };
+            let kind = |point: &Point| {
+                if matches!(point, Point::Float(_)) {
+                    "float"
+                } else {
+                    "histogram"
+                }
+            };
             let name = op.as_str();
             let detail = format!("{}: {} {name} {}", crate::quote(name), kind(a), kind(b));
             notes.add(Note::IncompatibleTypes, span, &detail);

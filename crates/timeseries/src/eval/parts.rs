@@ -39,16 +39,22 @@ enum Floats {
 }
 
 impl Part {
-    /// Copies an inclusive range of steps, in milliseconds, from an answer. Returns `None` if the answer is not a
-    /// matrix, or if an annotation reports a number of affected steps, which cannot be split.
+    /// Copies an inclusive range of steps, in milliseconds, from an answer. Returns `None` if the
+    /// answer is not a matrix, or if an annotation reports a number of affected steps, which cannot
+    /// be split.
     pub fn cut(answer: &Answer, step_ms: i64, from_ms: i64, to_ms: i64) -> Option<Self> {
-        let Value::Matrix(series) = &answer.value else { return None };
+        let Value::Matrix(series) = &answer.value else {
+            return None;
+        };
         if step_ms <= 0 || from_ms > to_ms || !answer.annotations.counted.is_empty() {
             return None;
         }
         let annotations = answer.annotations.clone();
         let texts = annotations.warnings.iter().chain(&annotations.infos);
-        let mut bytes = size_of::<Self>() + texts.map(|text| text.len() + size_of::<String>()).sum::<usize>();
+        let mut bytes = size_of::<Self>()
+            + texts
+                .map(|text| text.len() + size_of::<String>())
+                .sum::<usize>();
         let mut kept = Vec::new();
         for one in series {
             let number = |time: i64| ((time - from_ms) / step_ms) as u32;
@@ -60,12 +66,22 @@ impl Part {
             let own = Kept {
                 labels: one.labels.clone(),
                 floats: Floats::of(floats, number),
-                histograms: histograms.iter().map(|(time, histogram)| (number(*time), histogram.clone())).collect(),
+                histograms: histograms
+                    .iter()
+                    .map(|(time, histogram)| (number(*time), histogram.clone()))
+                    .collect(),
             };
             bytes += own.bytes();
             kept.push(own);
         }
-        Some(Self { from_ms, to_ms, step_ms, series: kept.into(), annotations, bytes })
+        Some(Self {
+            from_ms,
+            to_ms,
+            step_ms,
+            series: kept.into(),
+            annotations,
+            bytes,
+        })
     }
 
     /// Returns the first step, in milliseconds.
@@ -83,17 +99,26 @@ impl Part {
         self.bytes
     }
 
-    /// Joins two parts. `other` wins where they overlap. Returns `None` if there is a gap between them.
+    /// Joins two parts. `other` wins where they overlap. Returns `None` if there is a gap between
+    /// them.
     pub fn joined(&self, other: &Self) -> Option<Self> {
         let step = self.step_ms;
-        if other.step_ms != step || other.from_ms > self.to_ms + step || self.from_ms > other.to_ms + step {
+        if other.step_ms != step
+            || other.from_ms > self.to_ms + step
+            || self.from_ms > other.to_ms + step
+        {
             return None;
         }
         let mut parts = Parts::default();
         parts.push_part(self, self.from_ms, other.from_ms - step);
         parts.push_part(other, other.from_ms, other.to_ms);
         parts.push_part(self, other.to_ms + step, self.to_ms);
-        Self::cut(&parts.finish(), step, self.from_ms.min(other.from_ms), self.to_ms.max(other.to_ms))
+        Self::cut(
+            &parts.finish(),
+            step,
+            self.from_ms.min(other.from_ms),
+            self.to_ms.max(other.to_ms),
+        )
     }
 }
 
@@ -103,19 +128,29 @@ impl Kept {
             Floats::Dense(_, values) => size_of_val(&**values),
             Floats::Sparse(values) => size_of_val(&**values),
         };
-        let histograms = self.histograms.iter().map(|(_, histogram)| 16 + 16 * histogram.weight() as usize);
+        let histograms = self
+            .histograms
+            .iter()
+            .map(|(_, histogram)| 16 + 16 * histogram.weight() as usize);
         SERIES_BYTES + self.labels.bytes() + floats + histograms.sum::<usize>()
     }
 }
 
 impl Floats {
     fn of(points: &[(i64, f64)], number: impl Fn(i64) -> u32) -> Self {
-        let (Some(first), Some(last)) = (points.first(), points.last()) else { return Self::Dense(0, [].into()) };
+        let (Some(first), Some(last)) = (points.first(), points.last()) else {
+            return Self::Dense(0, [].into());
+        };
         let (first, last) = (number(first.0), number(last.0));
         if (last - first) as usize + 1 == points.len() {
             return Self::Dense(first, points.iter().map(|point| point.1).collect());
         }
-        Self::Sparse(points.iter().map(|(time, value)| (number(*time), *value)).collect())
+        Self::Sparse(
+            points
+                .iter()
+                .map(|(time, value)| (number(*time), *value))
+                .collect(),
+        )
     }
 }
 
@@ -133,7 +168,8 @@ pub struct Parts {
     series: Vec<SeriesPoints>,
     warnings: BTreeSet<String>,
     infos: BTreeSet<String>,
-    /// The info messages that report a number of affected steps, keyed by metric name and position in the query.
+    /// The info messages that report a number of affected steps, keyed by metric name and position
+    /// in the query.
     counted: BTreeMap<(String, (u32, u32)), Raised>,
     stats: Stats,
     points: u64,
@@ -154,15 +190,18 @@ impl Parts {
             match &one.floats {
                 Floats::Dense(first, values) => {
                     let points = (*first..).zip(values).filter(|(number, _)| wanted(*number));
-                    own.floats.extend(points.map(|(number, value)| (time(number), *value)));
+                    own.floats
+                        .extend(points.map(|(number, value)| (time(number), *value)));
                 }
                 Floats::Sparse(values) => {
                     let points = values.iter().filter(|(number, _)| wanted(*number));
-                    own.floats.extend(points.map(|(number, value)| (time(*number), *value)));
+                    own.floats
+                        .extend(points.map(|(number, value)| (time(*number), *value)));
                 }
             }
             let histograms = one.histograms.iter().filter(|(number, _)| wanted(*number));
-            own.histograms.extend(histograms.map(|(number, histogram)| (time(*number), histogram.clone())));
+            own.histograms
+                .extend(histograms.map(|(number, histogram)| (time(*number), histogram.clone())));
             let more = own.floats.len() + own.histograms.len() - before;
             self.points += more as u64;
         }
@@ -175,7 +214,9 @@ impl Parts {
         self.stats.series = self.stats.series.max(answer.stats.series);
         self.stats.steps.extend(answer.stats.steps);
         self.stats.peak_points = self.stats.peak_points.max(answer.stats.peak_points);
-        let Value::Matrix(series) = answer.value else { return };
+        let Value::Matrix(series) = answer.value else {
+            return;
+        };
         for one in series {
             self.points += (one.floats.len() + one.histograms.len()) as u64;
             let own = self.series(&one.labels);
@@ -195,22 +236,49 @@ impl Parts {
         // If only some steps of a part were added, a series may have no points.
         series.retain(|one| !one.floats.is_empty() || !one.histograms.is_empty());
         series.sort_by(|a, b| a.labels.cmp(&b.labels));
-        let counted = self.counted.into_iter().map(|((detail, position), raised)| Counted { detail, position, raised });
+        let counted = self
+            .counted
+            .into_iter()
+            .map(|((detail, position), raised)| Counted {
+                detail,
+                position,
+                raised,
+            });
         let counted: Vec<Counted> = counted.collect();
         let mut infos = self.infos;
         infos.extend(counted.iter().map(Counted::text));
-        let annotations =
-            Annotations { warnings: self.warnings.into_iter().collect(), infos: infos.into_iter().collect(), counted };
-        Answer { value: Value::Matrix(series), annotations, stats: self.stats }
+        let annotations = Annotations {
+            warnings: self.warnings.into_iter().collect(),
+            infos: infos.into_iter().collect(),
+            counted,
+        };
+        Answer {
+            value: Value::Matrix(series),
+            annotations,
+            stats: self.stats,
+        }
     }
 
     fn note(&mut self, annotations: &Annotations) {
         self.warnings.extend(annotations.warnings.iter().cloned());
         let counted: BTreeSet<String> = annotations.counted.iter().map(Counted::text).collect();
-        self.infos.extend(annotations.infos.iter().filter(|info| !counted.contains(*info)).cloned());
-        for Counted { detail, position, raised } in &annotations.counted {
+        self.infos.extend(
+            annotations
+                .infos
+                .iter()
+                .filter(|info| !counted.contains(*info))
+                .cloned(),
+        );
+        for Counted {
+            detail,
+            position,
+            raised,
+        } in &annotations.counted
+        {
             let known = self.counted.entry((detail.clone(), *position));
-            known.and_modify(|known| known.merge(raised)).or_insert(*raised);
+            known
+                .and_modify(|known| known.merge(raised))
+                .or_insert(*raised);
         }
     }
 
@@ -218,7 +286,11 @@ impl Parts {
         let next = self.series.len();
         let place = *self.places.entry(labels.clone()).or_insert(next);
         if place == next {
-            self.series.push(SeriesPoints { labels: labels.clone(), floats: Vec::new(), histograms: Vec::new() });
+            self.series.push(SeriesPoints {
+                labels: labels.clone(),
+                floats: Vec::new(),
+                histograms: Vec::new(),
+            });
         }
         &mut self.series[place]
     }

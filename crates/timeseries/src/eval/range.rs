@@ -54,11 +54,19 @@ impl Context<'_> {
 impl RangeCall {
     /// Returns whether the function's result keeps the metric name.
     pub fn keeps_name(&self) -> bool {
-        matches!(self.function, Function::LastOverTime | Function::FirstOverTime)
+        matches!(
+            self.function,
+            Function::LastOverTime | Function::FirstOverTime
+        )
     }
 
     /// Puts the function's values at each step into `row`.
-    pub(crate) fn apply(&self, samples: &Samples, row: &mut Row, mut context: Context) -> Result<(), Error> {
+    pub(crate) fn apply(
+        &self,
+        samples: &Samples,
+        row: &mut Row,
+        mut context: Context,
+    ) -> Result<(), Error> {
         if samples.times.is_empty() && samples.histogram_times.is_empty() {
             return Ok(());
         }
@@ -72,7 +80,9 @@ impl RangeCall {
         }
         let counter = matches!(self.function, Function::Rate | Function::Increase);
         if counter && !context.name.is_empty() {
-            let known = ["_total", "_sum", "_count", "_bucket"].iter().any(|end| context.name.ends_with(end));
+            let known = ["_total", "_sum", "_count", "_bucket"]
+                .iter()
+                .any(|end| context.name.ends_with(end));
             if !known && row.floats.iter().any(|v| !super::rows::is_absent(*v)) {
                 context.note(Note::NonCounter);
             }
@@ -87,8 +97,12 @@ impl RangeCall {
         }
         let mut wrong = None;
         context.window.slide(samples.times, |step, _, _, _| {
-            for (i, name) in
-                ["smoothing factor. Expected: 0 < sf < 1", "trend factor. Expected: 0 < tf < 1"].iter().enumerate()
+            for (i, name) in [
+                "smoothing factor. Expected: 0 < sf < 1",
+                "trend factor. Expected: 0 < tf < 1",
+            ]
+            .iter()
+            .enumerate()
             {
                 let value = self.params[i].at(step);
                 if !(value > 0.0 && value < 1.0) {
@@ -127,7 +141,9 @@ fn floats(samples: &Samples, row: &mut Row, context: &mut Context) {
         };
     }
     match context.call.function {
-        Function::Rate | Function::Increase | Function::Delta => rate::extrapolated(samples, out, context),
+        Function::Rate | Function::Increase | Function::Delta => {
+            rate::extrapolated(samples, out, context)
+        }
         Function::Irate | Function::Idelta => {
             let rate = context.call.function == Function::Irate;
             of_two!(|step, _low, high| rate::last_two(samples, high, rate));
@@ -145,14 +161,24 @@ fn floats(samples: &Samples, row: &mut Row, context: &mut Context) {
         Function::Changes => each!(|step, low, high| changes(&values[low..high])),
         Function::Resets => each!(|step, low, high| resets(samples, low, high)),
         Function::Deriv => {
-            of_two!(|step, low, high| regression(&times[low..high], &values[low..high], times[low]).0)
+            of_two!(
+                |step, low, high| regression(&times[low..high], &values[low..high], times[low]).0
+            )
         }
         Function::PredictLinear => of_two!(|step, low, high| {
-            let (slope, at) = regression(&times[low..high], &values[low..high], window.grid.time(step));
+            let (slope, at) = regression(
+                &times[low..high],
+                &values[low..high],
+                window.grid.time(step),
+            );
             slope * params[0].at(step) + at
         }),
         Function::DoubleExponentialSmoothing => {
-            of_two!(|step, low, high| smoothed(&values[low..high], params[0].at(step), params[1].at(step)))
+            of_two!(|step, low, high| smoothed(
+                &values[low..high],
+                params[0].at(step),
+                params[1].at(step)
+            ))
         }
         Function::TsOfFirstOverTime => each!(|step, low, _high| times[low] as f64 / 1000.0),
         Function::TsOfLastOverTime => each!(|step, _low, high| times[high - 1] as f64 / 1000.0),
@@ -163,7 +189,11 @@ fn floats(samples: &Samples, row: &mut Row, context: &mut Context) {
             each!(|step, low, high| time_of(&times[low..high], &values[low..high], |a, b| a >= b));
         }
         Function::QuantileOverTime => {
-            let (notes, buffer, span) = (&mut *context.notes, &mut context.scratch.values, context.call.param_span);
+            let (notes, buffer, span) = (
+                &mut *context.notes,
+                &mut context.scratch.values,
+                context.call.param_span,
+            );
             each!(|step, low, high| {
                 let q = params[0].at(step);
                 if !(0.0..=1.0).contains(&q) {
@@ -192,10 +222,18 @@ fn floats(samples: &Samples, row: &mut Row, context: &mut Context) {
     }
 }
 
-/// Evaluates a float-only function on non-empty windows. The caller has already added the annotation about ignored
-/// histograms.
+/// Evaluates a float-only function on non-empty windows. The caller has already added the
+/// annotation about ignored histograms.
 pub(super) fn of_floats(samples: &Samples, row: &mut Row, context: &mut Context) {
-    floats(&Samples { histogram_times: &[], histograms: &[], ..*samples }, row, context);
+    floats(
+        &Samples {
+            histogram_times: &[],
+            histograms: &[],
+            ..*samples
+        },
+        row,
+        context,
+    );
 }
 
 fn extreme(values: &[f64], better: impl Fn(f64, f64) -> bool) -> f64 {
@@ -223,8 +261,19 @@ fn changes(values: &[f64]) -> f64 {
     values.windows(2).filter(changed).count() as f64
 }
 
-fn resets(Samples { times, values, starts, .. }: &Samples, low: usize, high: usize) -> f64 {
-    (low + 1..high).filter(|&at| values[at] < values[at - 1] || starts.between(times[at - 1], times[at])).count() as f64
+fn resets(
+    Samples {
+        times,
+        values,
+        starts,
+        ..
+    }: &Samples,
+    low: usize,
+    high: usize,
+) -> f64 {
+    (low + 1..high)
+        .filter(|&at| values[at] < values[at - 1] || starts.between(times[at - 1], times[at]))
+        .count() as f64
 }
 
 fn smoothed(values: &[f64], smoothing: f64, trend: f64) -> f64 {
@@ -233,7 +282,10 @@ fn smoothed(values: &[f64], smoothing: f64, trend: f64) -> f64 {
         if i > 1 {
             slope = trend * (level - before) + (1.0 - trend) * slope;
         }
-        (before, level) = (level, smoothing * value + (1.0 - smoothing) * (level + slope));
+        (before, level) = (
+            level,
+            smoothing * value + (1.0 - smoothing) * (level + slope),
+        );
     }
     level
 }
@@ -251,7 +303,8 @@ fn deviation(values: &[f64], buffer: &mut Vec<f64>) -> f64 {
     quantile(0.5, buffer)
 }
 
-/// Returns the area under the samples. Strategy 0 uses each interval's left value, 1 its right value, 2 a trapezoid.
+/// Returns the area under the samples. Strategy 0 uses each interval's left value, 1 its right
+/// value, 2 a trapezoid.
 fn integral(times: &[i64], values: &[f64], strategy: f64) -> f64 {
     let number = |v: f64| if v.is_nan() { 0.0 } else { v };
     let mut area = super::sums::Sum::default();
@@ -263,13 +316,22 @@ fn integral(times: &[i64], values: &[f64], strategy: f64) -> f64 {
         } else if strategy == 1.0 {
             height.sum = right;
         } else {
-            height = super::sums::Sum { sum: left, lost: 0.0 };
+            height = super::sums::Sum {
+                sum: left,
+                lost: 0.0,
+            };
             height.add(right);
             if height.sum.is_infinite() && left.is_finite() && right.is_finite() {
-                height = super::sums::Sum { sum: left / 2.0, lost: 0.0 };
+                height = super::sums::Sum {
+                    sum: left / 2.0,
+                    lost: 0.0,
+                };
                 height.add(right / 2.0);
             } else {
-                height = super::sums::Sum { sum: height.sum / 2.0, lost: height.lost / 2.0 };
+                height = super::sums::Sum {
+                    sum: height.sum / 2.0,
+                    lost: height.lost / 2.0,
+                };
             }
         }
         if height.sum != 0.0 || height.lost != 0.0 {

@@ -13,8 +13,9 @@ use crate::histogram::{Histogram, ResetHint, Total};
 /// Puts the function's values at each step into `row`.
 pub(super) fn apply(samples: &Samples, row: &mut Row, context: &mut Context) {
     use Function::{
-        Deriv, DoubleExponentialSmoothing, Integral, MadOverTime, MaxOverTime, MinOverTime, PredictLinear,
-        QuantileOverTime, StddevOverTime, StdvarOverTime, TsOfMaxOverTime, TsOfMinOverTime,
+        Deriv, DoubleExponentialSmoothing, Integral, MadOverTime, MaxOverTime, MinOverTime,
+        PredictLinear, QuantileOverTime, StddevOverTime, StdvarOverTime, TsOfMaxOverTime,
+        TsOfMinOverTime,
     };
     let function = context.call.function;
     let ignores = matches!(
@@ -34,9 +35,11 @@ pub(super) fn apply(samples: &Samples, row: &mut Row, context: &mut Context) {
     );
     if ignores {
         let mut mixed = false;
-        context.window.slide_both(samples, |_, _, floats, histograms| {
-            mixed |= !floats.is_empty() && !histograms.is_empty();
-        });
+        context
+            .window
+            .slide_both(samples, |_, _, floats, histograms| {
+                mixed |= !floats.is_empty() && !histograms.is_empty();
+            });
         if mixed {
             context.note(Note::IgnoredInRange);
         }
@@ -44,7 +47,9 @@ pub(super) fn apply(samples: &Samples, row: &mut Row, context: &mut Context) {
         return;
     }
     let mut windows = vec![];
-    context.window.slide_both(samples, |step, reference, f, h| windows.push((step, reference, f, h)));
+    context.window.slide_both(samples, |step, reference, f, h| {
+        windows.push((step, reference, f, h))
+    });
     for (step, reference, f, h) in windows {
         let part = Samples {
             times: &samples.times[f.clone()],
@@ -76,9 +81,13 @@ fn of_window(part: &Samples, reference: i64, context: &mut Context) -> Option<Po
         Function::TsOfLastOverTime => number(last_float().max(last_histogram()) as f64 / 1000.0),
         Function::FirstOverTime if first_float() < first_histogram() => number(part.values[0]),
         Function::FirstOverTime => Some(Point::Histogram(part.histograms[0].clone())),
-        Function::LastOverTime if last_float() > last_histogram() => number(part.values[floats - 1]),
+        Function::LastOverTime if last_float() > last_histogram() => {
+            number(part.values[floats - 1])
+        }
         Function::LastOverTime => Some(Point::Histogram(part.histograms[histograms - 1].clone())),
-        Function::Changes | Function::Resets => count_changes(part, function, None).map(Point::Float),
+        Function::Changes | Function::Resets => {
+            count_changes(part, function, None).map(Point::Float)
+        }
         Function::Irate | Function::Idelta => last_two(part, context),
         _ if mixed => {
             context.note(Note::Mixed);
@@ -99,8 +108,16 @@ fn of_window(part: &Samples, reference: i64, context: &mut Context) -> Option<Po
 /// Evaluates a window that has only floats, in a series that has histograms at other times.
 fn of_float_window(part: &Samples, reference: i64, context: &mut Context) -> Option<Point> {
     let mut out = [super::rows::ABSENT];
-    let grid = super::rows::Grid { start: reference + context.window.offset, step: 1, len: 1 };
-    let window = super::window::Window { grid, at: None, ..*context.window };
+    let grid = super::rows::Grid {
+        start: reference + context.window.offset,
+        step: 1,
+        len: 1,
+    };
+    let window = super::window::Window {
+        grid,
+        at: None,
+        ..*context.window
+    };
     let mut context = Context {
         window: &window,
         call: context.call,
@@ -113,14 +130,26 @@ fn of_float_window(part: &Samples, reference: i64, context: &mut Context) -> Opt
     (!super::rows::is_absent(out[0])).then_some(Point::Float(out[0]))
 }
 
-/// Adds `other` to `into`, or subtracts it. If the buckets are incompatible, adds an annotation and returns `None`.
-pub(super) fn join(into: &mut Histogram, other: &Histogram, add: bool, context: &mut Context) -> Option<()> {
-    let joined = if add { into.add(other) } else { into.subtract(other) };
+/// Adds `other` to `into`, or subtracts it. If the buckets are incompatible, adds an annotation and
+/// returns `None`.
+pub(super) fn join(
+    into: &mut Histogram,
+    other: &Histogram,
+    add: bool,
+    context: &mut Context,
+) -> Option<()> {
+    let joined = if add {
+        into.add(other)
+    } else {
+        into.subtract(other)
+    };
     match joined {
         Ok(joined) => {
             if joined.reconciled {
                 let what = if add { "addition" } else { "subtraction" };
-                context.notes.add(Note::BucketsReconciled, context.call.arg_span, what);
+                context
+                    .notes
+                    .add(Note::BucketsReconciled, context.call.arg_span, what);
             }
             Some(())
         }
@@ -134,7 +163,9 @@ pub(super) fn join(into: &mut Histogram, other: &Histogram, add: bool, context: 
 /// Computes `rate`, `increase` or `delta` of histograms.
 fn growth(part: &Samples, reference: i64, context: &mut Context) -> Option<Point> {
     let histograms = part.histograms;
-    let zero = part.starts.inside(reference - context.window.before, part.histogram_times[0]);
+    let zero = part
+        .starts
+        .inside(reference - context.window.before, part.histogram_times[0]);
     if histograms.len() < 2 && zero.is_none() {
         return None;
     }
@@ -147,19 +178,32 @@ fn growth(part: &Samples, reference: i64, context: &mut Context) -> Option<Point
         join(&mut result, &histograms[0], true, context)?;
     }
     result.hint = ResetHint::Gauge;
-    let ends = Ends::new(part.histogram_times, reference - context.window.before, reference);
+    let ends = Ends::new(
+        part.histogram_times,
+        reference - context.window.before,
+        reference,
+    );
     let growth = (result.count > 0.0).then_some((histograms[0].count, result.count));
     let factor = match zero {
         Some(zero) => ends.factor_from_zero(part.histogram_times[0] - zero),
         None => ends.factor::<false>(growth.filter(|_| counter)),
     };
-    let seconds = if context.call.function == Function::Rate { context.call.range_ms as f64 / 1000.0 } else { 1.0 };
+    let seconds = if context.call.function == Function::Rate {
+        context.call.range_ms as f64 / 1000.0
+    } else {
+        1.0
+    };
     result.scale(factor / seconds);
     Some(Point::Histogram(Arc::new(result)))
 }
 
 fn difference(part: &Samples, counter: bool, context: &mut Context) -> Option<Histogram> {
-    let Samples { histograms, histogram_times: times, starts, .. } = *part;
+    let Samples {
+        histograms,
+        histogram_times: times,
+        starts,
+        ..
+    } = *part;
     let (first, last) = (&histograms[0], &histograms[histograms.len() - 1]);
     let gauge = |h: &Histogram| h.hint == ResetHint::Gauge;
     let empty;
@@ -170,17 +214,27 @@ fn difference(part: &Samples, counter: bool, context: &mut Context) -> Option<Hi
         }
         let second = &histograms[1];
         if second.is_reset_after(first) || starts.between(times[0], times[1]) {
-            // The counter was reset after the first sample, so that sample's layout must not matter.
+            // The counter was reset after the first sample, so that sample's layout must not
+            // matter.
             let (schema, custom_values) = (second.schema, second.custom_values.clone());
             let zero_threshold = second.zero_threshold;
-            empty = Histogram { schema, custom_values, zero_threshold, ..Histogram::default() };
+            empty = Histogram {
+                schema,
+                custom_values,
+                zero_threshold,
+                ..Histogram::default()
+            };
             start = &empty;
         }
     } else if !gauge(first) || !gauge(last) {
         context.note(Note::NotGauge);
     }
     let custom = start.is_custom();
-    let inner = if counter { &histograms[1..] } else { &histograms[histograms.len() - 1..] };
+    let inner = if counter {
+        &histograms[1..]
+    } else {
+        &histograms[histograms.len() - 1..]
+    };
     if inner.iter().any(|h| h.is_custom() != custom) {
         context.note(Note::MixedBuckets);
         return None;
@@ -207,10 +261,15 @@ fn last_two(part: &Samples, context: &mut Context) -> Option<Point> {
         last.push((part.times[i], Point::Float(part.values[i])));
     }
     for i in part.histograms.len().saturating_sub(2)..part.histograms.len() {
-        last.push((part.histogram_times[i], Point::Histogram(part.histograms[i].clone())));
+        last.push((
+            part.histogram_times[i],
+            Point::Histogram(part.histograms[i].clone()),
+        ));
     }
     last.sort_by_key(|sample| sample.0);
-    let [before, now] = last.get(last.len().checked_sub(2)?..)? else { return None };
+    let [before, now] = last.get(last.len().checked_sub(2)?..)? else {
+        return None;
+    };
     let seconds = (now.0 - before.0) as f64 / 1000.0;
     if seconds == 0.0 {
         return None;
@@ -219,7 +278,11 @@ fn last_two(part: &Samples, context: &mut Context) -> Option<Point> {
     let restarted = part.starts.between(before.0, now.0);
     match (&before.1, &now.1) {
         (Point::Float(a), Point::Float(b)) => {
-            let growth = if rate && (restarted || b < a) { *b } else { b - a };
+            let growth = if rate && (restarted || b < a) {
+                *b
+            } else {
+                b - a
+            };
             Some(Point::Float(if rate { growth / seconds } else { growth }))
         }
         (Point::Histogram(a), Point::Histogram(b)) => {
@@ -251,7 +314,9 @@ fn last_two(part: &Samples, context: &mut Context) -> Option<Point> {
 fn total(histograms: &[Arc<Histogram>], mean: bool, context: &mut Context) -> Option<Point> {
     let hints = |hint: ResetHint| histograms.iter().any(|h| h.hint == hint);
     if hints(ResetHint::Reset) && hints(ResetHint::NotReset) {
-        context.notes.add(Note::ResetCollision, context.call.arg_span, "aggregation");
+        context
+            .notes
+            .add(Note::ResetCollision, context.call.arg_span, "aggregation");
     }
     let mut sum = Total::new(&histograms[0]);
     let mut incremental = false;
@@ -282,18 +347,38 @@ fn total(histograms: &[Arc<Histogram>], mean: bool, context: &mut Context) -> Op
             return None;
         };
         if joined.reconciled {
-            context.notes.add(Note::BucketsReconciled, context.call.arg_span, "aggregation");
+            context.notes.add(
+                Note::BucketsReconciled,
+                context.call.arg_span,
+                "aggregation",
+            );
         }
     }
-    let count = if mean && !incremental { histograms.len() as f64 } else { 1.0 };
+    let count = if mean && !incremental {
+        histograms.len() as f64
+    } else {
+        1.0
+    };
     Some(Point::Histogram(Arc::new(sum.finish(count))))
 }
 
-/// Counts `changes` or `resets` over floats and histograms in time order. An anchored range counts from the last sample
-/// at or before `anchor`. It has no value if no sample follows.
-pub(super) fn count_changes(part: &Samples, function: Function, anchor: Option<i64>) -> Option<f64> {
-    let floats = part.times.iter().zip(part.values).map(|(t, v)| (*t, Point::Float(*v)));
-    let histograms = part.histogram_times.iter().zip(part.histograms).map(|(t, h)| (*t, Point::Histogram(h.clone())));
+/// Counts `changes` or `resets` over floats and histograms in time order. An anchored range counts
+/// from the last sample at or before `anchor`. It has no value if no sample follows.
+pub(super) fn count_changes(
+    part: &Samples,
+    function: Function,
+    anchor: Option<i64>,
+) -> Option<f64> {
+    let floats = part
+        .times
+        .iter()
+        .zip(part.values)
+        .map(|(t, v)| (*t, Point::Float(*v)));
+    let histograms = part
+        .histogram_times
+        .iter()
+        .zip(part.histograms)
+        .map(|(t, h)| (*t, Point::Histogram(h.clone())));
     let mut points: Vec<(i64, Point)> = floats.chain(histograms).collect();
     points.sort_by_key(|point| point.0);
     if let Some(anchor) = anchor {
@@ -310,5 +395,10 @@ pub(super) fn count_changes(part: &Samples, function: Function, anchor: Option<i
         (Point::Histogram(a), Point::Histogram(b), _) => !a.same(b),
         _ => true,
     };
-    Some(points.windows(2).filter(|p| changed(&p[0].1, &p[1].1) || part.starts.between(p[0].0, p[1].0)).count() as f64)
+    Some(
+        points
+            .windows(2)
+            .filter(|p| changed(&p[0].1, &p[1].1) || part.starts.between(p[0].0, p[1].0))
+            .count() as f64,
+    )
 }

@@ -4,7 +4,8 @@ use super::range::{Context, Scratch};
 use super::window::Samples;
 use crate::Function;
 
-/// The inputs of extrapolation for one window. Times are in milliseconds, but only their ratios matter.
+/// The inputs of extrapolation for one window. Times are in milliseconds, but only their ratios
+/// matter.
 pub(super) struct Ends {
     /// The time from the range's start to the first sample.
     pub to_start: f64,
@@ -28,12 +29,13 @@ impl Ends {
         }
     }
 
-    /// Returns the extrapolation factor. A counter that starts at `first` and grew by `growth` is not extrapolated back
-    /// below zero. `RESETS` says whether this limit is likely to apply. It affects only the speed, not the result.
+    /// Returns the extrapolation factor. A counter that starts at `first` and grew by `growth` is
+    /// not extrapolated back below zero. `RESETS` says whether this limit is likely to apply. It
+    /// affects only the speed, not the result.
     #[inline]
     pub(super) fn factor<const RESETS: bool>(self, counter: Option<(f64, f64)>) -> f64 {
-        // Divisions dominate the cost of a rate. So first test, without dividing, for the usual case: the samples come
-        // close to both bounds of the range.
+        // Divisions dominate the cost of a rate. So first test, without dividing, for the usual
+        // case: the samples come close to both bounds of the range.
         let reaches = |gap: f64| gap * self.intervals < self.sampled * 1.09;
         if !(reaches(self.to_start) && reaches(self.to_end)) {
             return self.factor_at_an_end(counter);
@@ -43,20 +45,28 @@ impl Ends {
             && (RESETS || self.sampled * first < to_start * growth)
         {
             // With many resets, a mispredicted branch costs more than a needless division.
-            let is_zero_nearer = (growth > 0.0) & (first >= 0.0) & (self.sampled * first < to_start * growth);
+            let is_zero_nearer =
+                (growth > 0.0) & (first >= 0.0) & (self.sampled * first < to_start * growth);
             let to_zero = self.sampled * (first / growth);
-            to_start =
-                f64::from_bits(std::hint::select_unpredictable(is_zero_nearer, to_zero.to_bits(), to_start.to_bits()));
+            to_start = f64::from_bits(std::hint::select_unpredictable(
+                is_zero_nearer,
+                to_zero.to_bits(),
+                to_start.to_bits(),
+            ));
         }
         (self.sampled + to_start + self.to_end) / self.sampled
     }
 
-    /// Returns the extrapolation factor for a counter that was zero inside the range, `lead` milliseconds before its
-    /// first sample.
+    /// Returns the extrapolation factor for a counter that was zero inside the range, `lead`
+    /// milliseconds before its first sample.
     #[cold]
     pub(super) fn factor_from_zero(self, lead: i64) -> f64 {
         let average = self.sampled / self.intervals.max(1.0);
-        let to_end = if self.to_end >= average * 1.1 { average / 2.0 } else { self.to_end };
+        let to_end = if self.to_end >= average * 1.1 {
+            average / 2.0
+        } else {
+            self.to_end
+        };
         let sampled = self.sampled + lead as f64;
         (sampled + to_end) / sampled
     }
@@ -64,8 +74,8 @@ impl Ends {
     #[cold]
     fn factor_at_an_end(mut self, counter: Option<(f64, f64)>) -> f64 {
         let average = self.sampled / self.intervals;
-        // If a sample is missing at a bound, the series began or ended there. Extrapolate by only half a sample
-        // interval.
+        // If a sample is missing at a bound, the series began or ended there. Extrapolate by only
+        // half a sample interval.
         let threshold = average * 1.1;
         if self.to_start >= threshold {
             self.to_start = average / 2.0;
@@ -82,7 +92,11 @@ impl Ends {
         if self.to_end >= threshold {
             self.to_end = average / 2.0;
         }
-        if self.sampled == 0.0 { 1.0 } else { (self.sampled + self.to_start + self.to_end) / self.sampled }
+        if self.sampled == 0.0 {
+            1.0
+        } else {
+            (self.sampled + self.to_start + self.to_end) / self.sampled
+        }
     }
 }
 
@@ -90,19 +104,28 @@ impl Ends {
 pub(super) fn extrapolated(samples: &Samples, out: &mut [f64], context: &mut Context) {
     let (times, values, window) = (samples.times, samples.values, context.window);
     let counter = context.call.function != Function::Delta;
-    let seconds = if context.call.function == Function::Rate { context.call.range_ms as f64 / 1000.0 } else { 1.0 };
+    let seconds = if context.call.function == Function::Rate {
+        context.call.range_ms as f64 / 1000.0
+    } else {
+        1.0
+    };
     let has_resets = counter && find_resets(samples, context.scratch);
     if !has_resets && samples.starts.0.is_empty() {
-        // Most series have no counter resets and no start times. A separate loop for them is faster.
+        // Most series have no counter resets and no start times. A separate loop for them is
+        // faster.
         return window.slide(times, |step, reference, low, high| {
             if high - low >= 2 {
                 let growth = values[high - 1] - values[low];
                 let ends = Ends::new(&times[low..high], reference - window.before, reference);
-                out[step] = growth * (ends.factor::<false>(counter.then_some((values[low], growth))) / seconds);
+                out[step] = growth
+                    * (ends.factor::<false>(counter.then_some((values[low], growth))) / seconds);
             }
         });
     }
-    let Scratch { resets, values: lost } = &*context.scratch;
+    let Scratch {
+        resets,
+        values: lost,
+    } = &*context.scratch;
     window.slide(times, |step, reference, low, high| {
         let zero = samples.starts.inside(reference - window.before, times[low]);
         if high - low < 2 && zero.is_none() {
@@ -110,24 +133,45 @@ pub(super) fn extrapolated(samples: &Samples, out: &mut [f64], context: &mut Con
         }
         let mut growth = values[high - 1] - values[low];
         if has_resets {
-            // Prefix sums would be faster, but their rounding would depend on where the query's range begins.
-            lost[resets[low] as usize..resets[high - 1] as usize].iter().for_each(|lost| growth += lost);
+            // Prefix sums would be faster, but their rounding would depend on where the query's
+            // range begins.
+            lost[resets[low] as usize..resets[high - 1] as usize]
+                .iter()
+                .for_each(|lost| growth += lost);
         }
         let ends = Ends::new(&times[low..high], reference - window.before, reference);
         out[step] = match zero {
-            Some(zero) => (growth + values[low]) * (ends.factor_from_zero(times[low] - zero) / seconds),
-            None => growth * (ends.factor::<true>(counter.then_some((values[low], growth))) / seconds),
+            Some(zero) => {
+                (growth + values[low]) * (ends.factor_from_zero(times[low] - zero) / seconds)
+            }
+            None => {
+                growth * (ends.factor::<true>(counter.then_some((values[low], growth))) / seconds)
+            }
         };
     });
 }
 
-/// Returns whether the counter was reset. If so, `values` gets the value before each reset, and `resets` gets the
-/// number of resets up to each sample.
-fn find_resets(samples: &Samples, Scratch { resets, values: lost }: &mut Scratch) -> bool {
+/// Returns whether the counter was reset. If so, `values` gets the value before each reset, and
+/// `resets` gets the number of resets up to each sample.
+fn find_resets(
+    samples: &Samples,
+    Scratch {
+        resets,
+        values: lost,
+    }: &mut Scratch,
+) -> bool {
     resets.clear();
     resets.push(0);
-    resets.extend(samples.values.windows(2).map(|pair| u32::from(pair[1] < pair[0])));
-    samples.starts.resets(samples.times).for_each(|at| resets[at] = 1);
+    resets.extend(
+        samples
+            .values
+            .windows(2)
+            .map(|pair| u32::from(pair[1] < pair[0])),
+    );
+    samples
+        .starts
+        .resets(samples.times)
+        .for_each(|at| resets[at] = 1);
     if !resets.contains(&1) {
         return false;
     }
@@ -145,11 +189,20 @@ fn find_resets(samples: &Samples, Scratch { resets, values: lost }: &mut Scratch
 /// Returns `irate` or `idelta` of the two samples before `high`.
 #[inline]
 pub(super) fn last_two(samples: &Samples, high: usize, rate: bool) -> f64 {
-    let Samples { times, values, starts, .. } = samples;
+    let Samples {
+        times,
+        values,
+        starts,
+        ..
+    } = samples;
     let (before, last) = (values[high - 2], values[high - 1]);
     if !rate {
         return last - before;
     }
-    let growth = if last < before || starts.between(times[high - 2], times[high - 1]) { last } else { last - before };
+    let growth = if last < before || starts.between(times[high - 2], times[high - 1]) {
+        last
+    } else {
+        last - before
+    };
     growth / ((times[high - 1] - times[high - 2]) as f64 / 1000.0)
 }

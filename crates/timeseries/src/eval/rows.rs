@@ -30,7 +30,10 @@ impl Grid {
 
     /// Creates a grid with only the first step.
     pub fn first(&self) -> Self {
-        Self { len: self.len.min(1), ..*self }
+        Self {
+            len: self.len.min(1),
+            ..*self
+        }
     }
 }
 
@@ -57,13 +60,24 @@ pub(crate) enum Point {
 
 impl Row {
     pub(crate) fn new(labels: Labels, len: usize) -> Self {
-        Self { labels, drop_name: false, floats: vec![ABSENT; len], histograms: None }
+        Self {
+            labels,
+            drop_name: false,
+            floats: vec![ABSENT; len],
+            histograms: None,
+        }
     }
 
     /// Returns the row's size in points: one per step, plus the size of its histograms.
     pub(crate) fn points(&self) -> usize {
-        let histograms = self.histograms.iter().flat_map(|histograms| histograms.iter().flatten());
-        self.floats.len() + histograms.map(|histogram| histogram.weight() as usize).sum::<usize>()
+        let histograms = self
+            .histograms
+            .iter()
+            .flat_map(|histograms| histograms.iter().flatten());
+        self.floats.len()
+            + histograms
+                .map(|histogram| histogram.weight() as usize)
+                .sum::<usize>()
     }
 
     pub(crate) fn histogram(&self, step: usize) -> Option<&Arc<Histogram>> {
@@ -105,13 +119,17 @@ impl Row {
     pub(crate) fn set_histogram(&mut self, step: usize, histogram: Arc<Histogram>) {
         let len = self.floats.len();
         self.floats[step] = ABSENT;
-        self.histograms.get_or_insert_with(|| Box::new(vec![None; len]))[step] = Some(histogram);
+        self.histograms
+            .get_or_insert_with(|| Box::new(vec![None; len]))[step] = Some(histogram);
     }
 
     /// Returns whether there is no value at any step.
     pub(crate) fn is_empty(&self) -> bool {
         self.floats.iter().all(|v| is_absent(*v))
-            && self.histograms.as_ref().is_none_or(|h| h.iter().all(Option::is_none))
+            && self
+                .histograms
+                .as_ref()
+                .is_none_or(|h| h.iter().all(Option::is_none))
     }
 
     /// Applies `change` to each float, and leaves histograms unchanged.
@@ -147,11 +165,19 @@ pub(crate) enum Data {
 
 impl Data {
     pub(crate) fn rows(self) -> Vec<Row> {
-        if let Self::Rows(rows) = self { rows } else { vec![] }
+        if let Self::Rows(rows) = self {
+            rows
+        } else {
+            vec![]
+        }
     }
 
     pub(crate) fn scalar(self, len: usize) -> Vec<f64> {
-        if let Self::Scalar(values) = self { values } else { vec![f64::NAN; len] }
+        if let Self::Scalar(values) = self {
+            values
+        } else {
+            vec![f64::NAN; len]
+        }
     }
 }
 
@@ -174,7 +200,9 @@ impl Steps {
 
     pub(crate) fn of(values: Vec<f64>) -> Self {
         match values.first() {
-            Some(first) if values.iter().all(|v| v.to_bits() == first.to_bits()) => Self::One(*first),
+            Some(first) if values.iter().all(|v| v.to_bits() == first.to_bits()) => {
+                Self::One(*first)
+            }
             _ => Self::Each(values),
         }
     }

@@ -31,7 +31,9 @@ struct Folded {
 pub(super) fn merged(plan: &Plan, folds: Vec<Fold>) -> Result<Vec<Option<Fold>>, Error> {
     let mut merged: Vec<Option<Fold>> = plan.leaves.iter().map(|_| None).collect();
     for fold in folds {
-        let place = merged.get_mut(fold.leaf).ok_or_else(|| Error::execution("a fold of another query"))?;
+        let place = merged
+            .get_mut(fold.leaf)
+            .ok_or_else(|| Error::execution("a fold of another query"))?;
         match place {
             Some(whole) => whole.merge(fold)?,
             None => *place = Some(fold),
@@ -65,10 +67,20 @@ impl<'a> Run<'a> {
             if let Some(groups) = fold.groups {
                 rows = groups.finish(&mut notes);
             }
-            leaves.push(Folded { rows, raw: fold.raw, loaded: fold.loaded });
+            leaves.push(Folded {
+                rows,
+                raw: fold.raw,
+                loaded: fold.loaded,
+            });
         }
         let loaded = usage.count_steps.then(|| Loaded::new(plan.grid.len));
-        Ok(Self { plan, usage, leaves, notes, loaded })
+        Ok(Self {
+            plan,
+            usage,
+            leaves,
+            notes,
+            loaded,
+        })
     }
 
     /// Evaluates the whole query.
@@ -86,18 +98,30 @@ impl<'a> Run<'a> {
     }
 
     fn steps(&mut self, nodes: &[Node], grid: &Grid) -> Result<Vec<Steps>, Error> {
-        nodes.iter().map(|node| Ok(Steps::of(self.numbers(node, grid)?))).collect()
+        nodes
+            .iter()
+            .map(|node| Ok(Steps::of(self.numbers(node, grid)?)))
+            .collect()
     }
 
     /// Returns the samples of the answer, if the whole query is a range vector.
     pub(crate) fn matrix(&mut self, grid: &Grid) -> Result<Option<Vec<RawSeries>>, Error> {
         let plan = self.plan;
-        let Node::Matrix { window, source, widening } = &plan.root else { return Ok(None) };
+        let Node::Matrix {
+            window,
+            source,
+            widening,
+        } = &plan.root
+        else {
+            return Ok(None);
+        };
         let ((mut series, drops), inner) = self.apart(|run| run.source(source))?;
         if let Some(loaded) = &mut self.loaded {
             loaded.add(grid.len - 1, inner);
             if let RangeSource::Raw(_) = source {
-                series.iter().for_each(|one| loaded.all(window, &one.samples()));
+                series
+                    .iter()
+                    .for_each(|one| loaded.all(window, &one.samples()));
             }
         }
         for (one, drop) in series.iter_mut().zip(drops) {
@@ -109,9 +133,14 @@ impl<'a> Run<'a> {
         if !series.iter().all(|one| seen.insert(one.labels.clone())) {
             return Err(same_labels());
         }
-        let (from, to) = (window.reference(0) - window.before, window.reference(grid.len - 1) + window.after);
+        let (from, to) = (
+            window.reference(0) - window.before,
+            window.reference(grid.len - 1) + window.after,
+        );
         for one in &mut series {
-            let inside = |times: &[i64]| times.partition_point(|t| *t <= from)..times.partition_point(|t| *t <= to);
+            let inside = |times: &[i64]| {
+                times.partition_point(|t| *t <= from)..times.partition_point(|t| *t <= to)
+            };
             let (f, h) = (inside(&one.times), inside(&one.histogram_times));
             one.times = one.times[f.clone()].to_vec();
             one.values = one.values[f].to_vec();
@@ -120,11 +149,14 @@ impl<'a> Run<'a> {
             if let Some(smooth) = widening {
                 if !one.histograms.is_empty() {
                     let name = if *smooth { "smoothed" } else { "anchored" };
-                    return Err(Error::Execution(format!("{name} modifier is not supported with histograms")));
+                    return Err(Error::Execution(format!(
+                        "{name} modifier is not supported with histograms"
+                    )));
                 }
                 let range = self.selected_range(source, window);
                 let end = window.reference(0);
-                (one.times, one.values) = super::widened::extend(&one.times, &one.values, end - range, end, *smooth);
+                (one.times, one.values) =
+                    super::widened::extend(&one.times, &one.values, end - range, end, *smooth);
             }
         }
         series.retain(|one| !one.times.is_empty() || !one.histograms.is_empty());
@@ -149,13 +181,20 @@ impl<'a> Run<'a> {
             RangeSource::Subquery(node, grid) => {
                 let rows = self.rows(node, grid)?;
                 let drops = rows.iter().map(|row| row.drop_name).collect();
-                Ok((rows.into_iter().map(|row| samples_of(row, grid)).collect(), drops))
+                Ok((
+                    rows.into_iter().map(|row| samples_of(row, grid)).collect(),
+                    drops,
+                ))
             }
         }
     }
 
-    /// Evaluates without adding to the per-step sample counts. Returns the result and its own sample count.
-    fn apart<T>(&mut self, evaluate: impl FnOnce(&mut Self) -> Result<T, Error>) -> Result<(T, u64), Error> {
+    /// Evaluates without adding to the per-step sample counts. Returns the result and its own
+    /// sample count.
+    fn apart<T>(
+        &mut self,
+        evaluate: impl FnOnce(&mut Self) -> Result<T, Error>,
+    ) -> Result<(T, u64), Error> {
         let inner = self.loaded.as_ref().map(|_| Loaded::new(1));
         let outer = std::mem::replace(&mut self.loaded, inner);
         let value = evaluate(self)?;
@@ -174,8 +213,8 @@ impl<'a> Run<'a> {
 
     fn eval(&mut self, node: &Node, grid: &Grid) -> Result<Data, Error> {
         self.usage.check()?;
-        // Count values that come from no series against the limit on points. `vector()` reuses its input, so it is not
-        // counted.
+        // Count values that come from no series against the limit on points. `vector()` reuses its
+        // input, so it is not counted.
         if matches!(
             node,
             Node::Number(_)
@@ -191,14 +230,28 @@ impl<'a> Run<'a> {
         Ok(match node {
             Node::Number(value) => Data::Scalar(vec![*value; grid.len]),
             Node::Text(text) => Data::Text(text.clone()),
-            Node::Time => Data::Scalar((0..grid.len).map(|step| grid.time(step) as f64 / 1000.0).collect()),
+            Node::Time => Data::Scalar(
+                (0..grid.len)
+                    .map(|step| grid.time(step) as f64 / 1000.0)
+                    .collect(),
+            ),
             Node::ScalarOp(op, left, right) => {
                 let (left, right) = (self.numbers(left, grid)?, self.numbers(right, grid)?);
-                Data::Scalar(left.iter().zip(&right).map(|(a, b)| ops::float_op(*op, *a, *b)).collect())
+                Data::Scalar(
+                    left.iter()
+                        .zip(&right)
+                        .map(|(a, b)| ops::float_op(*op, *a, *b))
+                        .collect(),
+                )
             }
             Node::ScalarBest(greatest, left, right) => {
                 let (left, right) = (self.numbers(left, grid)?, self.numbers(right, grid)?);
-                Data::Scalar(left.iter().zip(&right).map(|(a, b)| best(*greatest, *a, *b)).collect())
+                Data::Scalar(
+                    left.iter()
+                        .zip(&right)
+                        .map(|(a, b)| best(*greatest, *a, *b))
+                        .collect(),
+                )
             }
             Node::Scalar(node) => Data::Scalar(only_values(&self.rows(node, grid)?, grid.len)),
             Node::Vector(node) => {
@@ -208,7 +261,9 @@ impl<'a> Run<'a> {
             }
             Node::Now(function) => {
                 let mut row = Row::new(Labels::empty(), grid.len);
-                row.floats = (0..grid.len).map(|step| now(*function, grid.time(step))).collect();
+                row.floats = (0..grid.len)
+                    .map(|step| now(*function, grid.time(step)))
+                    .collect();
                 Data::Rows(vec![row])
             }
             Node::Leaf(leaf) => Data::Rows(self.leaf(*leaf)),
@@ -217,46 +272,103 @@ impl<'a> Run<'a> {
                 if let Some(all) = &mut self.loaded {
                     (0..grid.len).for_each(|step| all.add(step, loaded));
                 }
-                self.usage.keep(rows.iter().map(Row::points).sum::<usize>() * grid.len)?;
-                Data::Rows(rows.into_iter().map(|row| repeated(row, grid.len)).collect())
+                self.usage
+                    .keep(rows.iter().map(Row::points).sum::<usize>() * grid.len)?;
+                Data::Rows(
+                    rows.into_iter()
+                        .map(|row| repeated(row, grid.len))
+                        .collect(),
+                )
             }
-            Node::Range { call, params, window, source, keep_name } => {
+            Node::Range {
+                call,
+                params,
+                window,
+                source,
+                keep_name,
+            } => {
                 let params = self.steps(params, grid)?;
-                let call = RangeCall { params, ..call.clone() };
+                let call = RangeCall {
+                    params,
+                    ..call.clone()
+                };
                 Data::Rows(self.range(&call, window, source, *keep_name, grid)?)
             }
-            Node::Matrix { .. } => return Err(Error::execution("a range vector is no value of a step")),
-            Node::Map { kind, params, keep_name, span, node } => {
+            Node::Matrix { .. } => {
+                return Err(Error::execution("a range vector is no value of a step"));
+            }
+            Node::Map {
+                kind,
+                params,
+                keep_name,
+                span,
+                node,
+            } => {
                 let params = self.steps(params, grid)?;
                 let mut rows = self.rows(node, grid)?;
-                let map = Map { kind: *kind, params, keep_name: *keep_name, span: *span };
-                if let (MapKind::Operator { op: BinaryOp::Default, .. }, true) = (kind, rows.is_empty()) {
+                let map = Map {
+                    kind: *kind,
+                    params,
+                    keep_name: *keep_name,
+                    span: *span,
+                };
+                if let (
+                    MapKind::Operator {
+                        op: BinaryOp::Default,
+                        ..
+                    },
+                    true,
+                ) = (kind, rows.is_empty())
+                {
                     self.usage.keep(grid.len)?;
                     rows.push(Row::new(Labels::empty(), grid.len));
                 }
-                rows.iter_mut().for_each(|row| map.apply(row, grid, &mut self.notes));
+                rows.iter_mut()
+                    .for_each(|row| map.apply(row, grid, &mut self.notes));
                 rows.retain(|row| !row.is_empty());
                 Data::Rows(rows)
             }
-            Node::Binary { operation, left, right } => {
+            Node::Binary {
+                operation,
+                left,
+                right,
+            } => {
                 let (left, right) = (self.rows(left, grid)?, self.rows(right, grid)?);
                 Data::Rows(operation.apply(left, right, grid.len, self.usage, &mut self.notes)?)
             }
-            Node::Absent { labels, drop_name, node } => {
+            Node::Absent {
+                labels,
+                drop_name,
+                node,
+            } => {
                 let rows = self.rows(node, grid)?;
                 let mut row = Row::new(labels.clone(), grid.len);
                 row.drop_name = *drop_name;
                 for step in (0..grid.len).filter(|step| !rows.iter().any(|r| r.is_present(*step))) {
                     row.floats[step] = 1.0;
                 }
-                Data::Rows(Some(row).filter(|row| !row.is_empty()).into_iter().collect())
+                Data::Rows(
+                    Some(row)
+                        .filter(|row| !row.is_empty())
+                        .into_iter()
+                        .collect(),
+                )
             }
             Node::Relabel { join, texts, node } => {
                 let rows = self.rows(node, grid)?;
-                let relabel = if *join { names::label_join } else { names::label_replace };
+                let relabel = if *join {
+                    names::label_join
+                } else {
+                    names::label_replace
+                };
                 Data::Rows(relabel(rows, texts, self.usage)?)
             }
-            Node::Sort { function, labels, span, node } => {
+            Node::Sort {
+                function,
+                labels,
+                span,
+                node,
+            } => {
                 let mut rows = self.rows(node, grid)?;
                 if grid.len > 1 {
                     self.notes.add(Note::SortInRange, *span, "");
@@ -300,7 +412,18 @@ impl<'a> Run<'a> {
             if let Some(loaded) = &mut self.loaded {
                 loaded.all(window, &one.samples());
             }
-            call.apply(&one.samples(), &mut row, Context { call, window, name, notes, scratch, cancel })?;
+            call.apply(
+                &one.samples(),
+                &mut row,
+                Context {
+                    call,
+                    window,
+                    name,
+                    notes,
+                    scratch,
+                    cancel,
+                },
+            )?;
             if !row.is_empty() {
                 self.usage.keep(row.points())?;
                 rows.push(row);
@@ -312,26 +435,57 @@ impl<'a> Run<'a> {
     }
 
     fn aggregate(&mut self, node: &Node, grid: &Grid) -> Result<Vec<Row>, Error> {
-        let Node::Aggregate { aggregation, param, whole, node } = node else { return Ok(vec![]) };
+        let Node::Aggregate {
+            aggregation,
+            param,
+            whole,
+            node,
+        } = node
+        else {
+            return Ok(vec![]);
+        };
         let param_span = param.as_ref().map_or(*whole, |param| param.1);
         let param = match param {
             Some((node, _)) => Some(self.eval(node, grid)?),
             None => None,
         };
         let rows = self.rows(node, grid)?;
-        let numbers = |param: Option<Data>| Steps::of(param.map_or_else(Vec::new, |p| p.scalar(grid.len)));
+        let numbers =
+            |param: Option<Data>| Steps::of(param.map_or_else(Vec::new, |p| p.scalar(grid.len)));
         match aggregation.op {
             AggregateOp::CountValues => {
-                let label = if let Some(Data::Text(label)) = param { label } else { String::new() };
+                let label = if let Some(Data::Text(label)) = param {
+                    label
+                } else {
+                    String::new()
+                };
                 topk::count_values(aggregation, &label, &rows, grid.len, self.usage)
             }
             AggregateOp::Quantile => {
                 let numbers = numbers(param);
-                topk::quantiles(aggregation, &numbers, param_span, &rows, grid.len, self.usage, &mut self.notes)
+                topk::quantiles(
+                    aggregation,
+                    &numbers,
+                    param_span,
+                    &rows,
+                    grid.len,
+                    self.usage,
+                    &mut self.notes,
+                )
             }
-            AggregateOp::Topk | AggregateOp::Bottomk | AggregateOp::Limitk | AggregateOp::LimitRatio => {
+            AggregateOp::Topk
+            | AggregateOp::Bottomk
+            | AggregateOp::Limitk
+            | AggregateOp::LimitRatio => {
                 let spans = (param_span, *whole);
-                topk::select(aggregation, &numbers(param), spans, rows, grid.len, &mut self.notes)
+                topk::select(
+                    aggregation,
+                    &numbers(param),
+                    spans,
+                    rows,
+                    grid.len,
+                    &mut self.notes,
+                )
             }
             _ => {
                 let mut groups = super::group::Groups::new(Arc::clone(aggregation), grid.len);
@@ -347,13 +501,23 @@ impl<'a> Run<'a> {
     }
 
     fn ask(&mut self, node: &Node, grid: &Grid) -> Result<Vec<Row>, Error> {
-        let Node::Ask { function, label, params, span, node } = node else { return Ok(vec![]) };
+        let Node::Ask {
+            function,
+            label,
+            params,
+            span,
+            node,
+        } = node
+        else {
+            return Ok(vec![]);
+        };
         let mut steps = vec![];
         for (param, param_span) in params {
             let values = self.numbers(param, grid)?;
             if *function != Function::HistogramFraction {
                 for q in values.iter().filter(|q| !(0.0..=1.0).contains(*q)) {
-                    self.notes.add_number(Note::InvalidQuantile, *param_span, *q);
+                    self.notes
+                        .add_number(Note::InvalidQuantile, *param_span, *q);
                 }
             }
             steps.push(Steps::of(values));
@@ -366,9 +530,14 @@ impl<'a> Run<'a> {
                 let mut questions = vec![];
                 for one in all {
                     if matches!(one, Steps::Each(_)) {
-                        return Err(Error::execution("histogram_quantiles takes quantiles that do not change"));
+                        return Err(Error::execution(
+                            "histogram_quantiles takes quantiles that do not change",
+                        ));
                     }
-                    questions.push(Question::Quantile(one, Some((label.as_str(), labelled(one)))));
+                    questions.push(Question::Quantile(
+                        one,
+                        Some((label.as_str(), labelled(one))),
+                    ));
                 }
                 questions
             }
@@ -382,23 +551,38 @@ impl<'a> Run<'a> {
 /// Formats a quantile as a label value. As in OpenMetrics, it has a decimal point or an exponent.
 fn format_quantile(q: f64) -> String {
     let text = crate::number::format_g(q);
-    if q.is_finite() && !text.contains(['.', 'e']) { format!("{text}.0") } else { text }
+    if q.is_finite() && !text.contains(['.', 'e']) {
+        format!("{text}.0")
+    } else {
+        text
+    }
 }
 
-/// Converts a row to samples. Reset hints become invalid, because a subquery may skip or repeat samples.
+/// Converts a row to samples. Reset hints become invalid, because a subquery may skip or repeat
+/// samples.
 fn samples_of(row: Row, grid: &Grid) -> RawSeries {
     let present = || (0..grid.len).filter(|step| !is_absent(row.floats[*step]));
-    let (times, values) = present().map(|step| (grid.time(step), row.floats[step])).unzip();
-    let histograms = || (0..grid.len).filter_map(|step| Some((grid.time(step), unhinted(row.histogram(step)?))));
+    let (times, values) = present()
+        .map(|step| (grid.time(step), row.floats[step]))
+        .unzip();
+    let histograms =
+        || (0..grid.len).filter_map(|step| Some((grid.time(step), unhinted(row.histogram(step)?))));
     let (histogram_times, histograms) = histograms().unzip();
-    RawSeries { labels: row.labels.clone(), times, values, histogram_times, histograms }
+    RawSeries {
+        labels: row.labels.clone(),
+        times,
+        values,
+        histogram_times,
+        histograms,
+    }
 }
 
 fn unhinted(histogram: &Arc<Histogram>) -> Arc<Histogram> {
     match histogram.hint {
-        ResetHint::Reset | ResetHint::NotReset => {
-            Arc::new(Histogram { hint: ResetHint::Unknown, ..(**histogram).clone() })
-        }
+        ResetHint::Reset | ResetHint::NotReset => Arc::new(Histogram {
+            hint: ResetHint::Unknown,
+            ..(**histogram).clone()
+        }),
         ResetHint::Unknown | ResetHint::Gauge => histogram.clone(),
     }
 }
@@ -411,7 +595,10 @@ fn now(function: Function, ms: i64) -> f64 {
 fn only_values(rows: &[Row], len: usize) -> Vec<f64> {
     (0..len)
         .map(|step| {
-            let mut values = rows.iter().map(|row| row.floats[step]).filter(|value| !is_absent(*value));
+            let mut values = rows
+                .iter()
+                .map(|row| row.floats[step])
+                .filter(|value| !is_absent(*value));
             match (values.next(), values.next()) {
                 (Some(value), None) => value,
                 _ => f64::NAN,

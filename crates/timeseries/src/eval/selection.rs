@@ -1,8 +1,8 @@
 //! Describes the series that a caller must read from storage, and how to pass them in.
 //!
-//! [`Windows`] lets a reader drop the samples between the windows of two steps. So only samples that a step uses take
-//! memory and count against limits, as in Prometheus. Pages are still decoded, and delta series and heartbeats are read
-//! whole.
+//! [`Windows`] lets a reader drop the samples between the windows of two steps. So only samples
+//! that a step uses take memory and count against limits, as in Prometheus. Pages are still
+//! decoded, and delta series and heartbeats are read whole.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -48,10 +48,12 @@ pub struct Selection {
     pub span: Span,
 }
 
-/// The windows of a query whose step is longer than its lookback. Samples between the windows are not needed.
+/// The windows of a query whose step is longer than its lookback. Samples between the windows are
+/// not needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Windows {
-    /// The last millisecond of one of the windows. The others end a multiple of `step_ms` before or after it.
+    /// The last millisecond of one of the windows. The others end a multiple of `step_ms` before or
+    /// after it.
     end_ms: i64,
     /// The interval between the ends of two windows.
     step_ms: i64,
@@ -62,7 +64,11 @@ impl Windows {
     pub(crate) fn of(window: &Window) -> Option<Self> {
         let (step_ms, width_ms) = (window.grid.step, window.before + window.after);
         let apart = window.grid.len > 1 && window.at.is_none() && width_ms < step_ms;
-        apart.then(|| Windows { end_ms: window.reference(0) + window.after, step_ms, width_ms })
+        apart.then(|| Windows {
+            end_ms: window.reference(0) + window.after,
+            step_ms,
+            width_ms,
+        })
     }
 
     /// Returns whether a time is in a window.
@@ -78,9 +84,13 @@ impl Windows {
             loop {
                 let first = *times.get(at)?;
                 // The next time is usually in the next step, whose end needs no division.
-                let next = end.map(|end| end + windows.step_ms).filter(|next| first <= *next);
+                let next = end
+                    .map(|end| end + windows.step_ms)
+                    .filter(|next| first <= *next);
                 let end = *end.insert(next.unwrap_or_else(|| first + windows.until_end(first)));
-                let before = |at: usize, most: i64| at + times[at..].iter().take_while(|time| **time <= most).count();
+                let before = |at: usize, most: i64| {
+                    at + times[at..].iter().take_while(|time| **time <= most).count()
+                };
                 let start = before(at, end - windows.width_ms);
                 at = before(start, end);
                 if start < at {
@@ -96,7 +106,8 @@ impl Windows {
     }
 }
 
-/// A series to push into a fold. Times are sorted milliseconds, unique across floats and histograms.
+/// A series to push into a fold. Times are sorted milliseconds, unique across floats and
+/// histograms.
 #[derive(Clone, Copy, Debug)]
 pub struct Series<'a> {
     /// The labels of the series.
@@ -116,7 +127,14 @@ pub struct Series<'a> {
 impl<'a> Series<'a> {
     /// Creates a series that has only float samples.
     pub fn floats(labels: &'a Labels, timestamps: &'a [i64], values: &'a [f64]) -> Self {
-        Self { labels, timestamps, values, histogram_timestamps: &[], histograms: &[], starts: &[] }
+        Self {
+            labels,
+            timestamps,
+            values,
+            histogram_timestamps: &[],
+            histograms: &[],
+            starts: &[],
+        }
     }
 }
 

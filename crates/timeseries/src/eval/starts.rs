@@ -16,31 +16,47 @@ pub(crate) struct Starts<'a>(pub &'a [Start]);
 
 impl Starts<'_> {
     fn of(self, sample: i64) -> Option<i64> {
-        self.0[..self.0.partition_point(|start| start.sample_ms <= sample)].last().map(|start| start.zero_ms)
+        self.0[..self.0.partition_point(|start| start.sample_ms <= sample)]
+            .last()
+            .map(|start| start.zero_ms)
     }
 
     /// Drops the start times if all are before `time`, because they cannot change a result.
     pub fn since(self, time: i64) -> Self {
-        if self.0.iter().any(|start| start.zero_ms >= time) { self } else { Starts(&[]) }
+        if self.0.iter().any(|start| start.zero_ms >= time) {
+            self
+        } else {
+            Starts(&[])
+        }
     }
 
     /// Returns the start time of a window's first sample, if that start time is inside the window.
     #[inline]
     pub fn inside(self, window_start: i64, first: i64) -> Option<i64> {
-        self.of(first).filter(|zero| window_start < *zero && *zero < first)
+        self.of(first)
+            .filter(|zero| window_start < *zero && *zero < first)
     }
 
     /// Returns whether the counter restarted between two neighbouring samples.
     pub fn between(self, before: i64, after: i64) -> bool {
-        let Some(zero) = self.of(after).filter(|zero| self.of(before) != Some(*zero)) else { return false };
-        // A start time equal to the sample's own time means "unknown". The next sample then gives that time as its
-        // start, which is not a restart.
-        zero < after && (zero > before || zero == before && self.of(before).is_some_and(|earlier| earlier < before))
+        let Some(zero) = self.of(after).filter(|zero| self.of(before) != Some(*zero)) else {
+            return false;
+        };
+        // A start time equal to the sample's own time means "unknown". The next sample then gives
+        // that time as its start, which is not a restart.
+        zero < after
+            && (zero > before
+                || zero == before && self.of(before).is_some_and(|earlier| earlier < before))
     }
 
     /// Returns the indexes of the samples that follow a counter restart. An index may repeat.
     pub fn resets(self, times: &[i64]) -> impl Iterator<Item = usize> {
-        let places = self.0.iter().map(|start| times.partition_point(|time| *time < start.sample_ms));
-        places.filter(move |at| (1..times.len()).contains(at) && self.between(times[at - 1], times[*at]))
+        let places = self
+            .0
+            .iter()
+            .map(|start| times.partition_point(|time| *time < start.sample_ms));
+        places.filter(move |at| {
+            (1..times.len()).contains(at) && self.between(times[at - 1], times[*at])
+        })
     }
 }

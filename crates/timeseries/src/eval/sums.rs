@@ -24,7 +24,11 @@ impl Sum {
     }
 
     pub(crate) fn total(self) -> f64 {
-        if self.sum.is_infinite() { self.sum } else { self.sum + self.lost }
+        if self.sum.is_infinite() {
+            self.sum
+        } else {
+            self.sum + self.lost
+        }
     }
 
     pub(super) fn write(self, out: &mut Output) {
@@ -33,7 +37,10 @@ impl Sum {
     }
 
     pub(super) fn read(input: &mut Input<'_>) -> Result<Self, Unreadable> {
-        Ok(Self { sum: input.float()?, lost: input.float()? })
+        Ok(Self {
+            sum: input.float()?,
+            lost: input.float()?,
+        })
     }
 }
 
@@ -61,7 +68,10 @@ impl Mean {
             next.add(value);
             // The first value may be infinite.
             if self.count == 1.0 {
-                self.sum = Sum { sum: value, lost: 0.0 };
+                self.sum = Sum {
+                    sum: value,
+                    lost: 0.0,
+                };
                 return;
             }
             if !next.sum.is_infinite() {
@@ -73,7 +83,10 @@ impl Mean {
             self.sum.lost /= self.count - 1.0;
         }
         let share = (self.count - 1.0) / self.count;
-        self.sum = Sum { sum: self.sum.sum * share, lost: self.sum.lost * share };
+        self.sum = Sum {
+            sum: self.sum.sum * share,
+            lost: self.sum.lost * share,
+        };
         self.sum.add(value / self.count);
     }
 
@@ -91,18 +104,37 @@ impl Mean {
             sum.add(other.sum.sum);
             sum.add(other.sum.lost);
             if !sum.sum.is_infinite() {
-                *self = Self { sum, count, incremental: false };
+                *self = Self {
+                    sum,
+                    count,
+                    incremental: false,
+                };
                 return;
             }
         }
-        let mean =
-            |m: &Self| if m.incremental { m.sum } else { Sum { sum: m.sum.sum / m.count, lost: m.sum.lost / m.count } };
+        let mean = |m: &Self| {
+            if m.incremental {
+                m.sum
+            } else {
+                Sum {
+                    sum: m.sum.sum / m.count,
+                    lost: m.sum.lost / m.count,
+                }
+            }
+        };
         let (mut a, b) = (mean(self), mean(&other));
         let share = self.count / count;
-        a = Sum { sum: a.sum * share, lost: a.lost * share };
+        a = Sum {
+            sum: a.sum * share,
+            lost: a.lost * share,
+        };
         a.add(b.sum * (other.count / count));
         a.lost += b.lost * (other.count / count);
-        *self = Self { sum: a, count, incremental: true };
+        *self = Self {
+            sum: a,
+            count,
+            incremental: true,
+        };
     }
 
     pub(crate) fn mean(&self) -> f64 {
@@ -120,7 +152,11 @@ impl Mean {
     }
 
     pub(super) fn read(input: &mut Input<'_>) -> Result<Self, Unreadable> {
-        Ok(Self { sum: Sum::read(input)?, count: input.float()?, incremental: input.byte()? != 0 })
+        Ok(Self {
+            sum: Sum::read(input)?,
+            count: input.float()?,
+            incremental: input.byte()? != 0,
+        })
     }
 }
 
@@ -168,14 +204,23 @@ pub(crate) fn quantile(q: f64, values: &mut [f64]) -> f64 {
     let (low, weight) = (rank.floor(), rank - rank.floor());
     let (low, high) = (values[low as usize], values[(low as usize + 1).min(last)]);
     // An infinity with zero weight must not make the result NaN.
-    if weight == 0.0 { low } else { low * (1.0 - weight) + high * weight }
+    if weight == 0.0 {
+        low
+    } else {
+        low * (1.0 - weight) + high * weight
+    }
 }
 
-/// Fits a line to the samples by least squares. Returns its slope per second and its value at time `zero`.
+/// Fits a line to the samples by least squares. Returns its slope per second and its value at time
+/// `zero`.
 pub(crate) fn regression(times: &[i64], values: &[f64], zero: i64) -> (f64, f64) {
     let first = values[0];
     if values.iter().skip(1).all(|v| *v == first) {
-        return if first.is_infinite() { (f64::NAN, f64::NAN) } else { (0.0, first) };
+        return if first.is_infinite() {
+            (f64::NAN, f64::NAN)
+        } else {
+            (0.0, first)
+        };
     }
     let [mut x, mut y, mut xy, mut xx] = [Sum::default(); 4];
     for (time, value) in times.iter().zip(values) {
@@ -202,7 +247,10 @@ mod tests {
         assert_eq!(mean(&[1.0, 2.0, 3.0]), 2.0);
         assert_eq!(variance(&[1.0, 3.0]), 1.0);
         assert_eq!(quantile(0.5, &mut [3.0, 1.0, 2.0, 4.0]), 2.5);
-        assert_eq!(regression(&[0, 1000, 2000], &[0.0, 2.0, 4.0], 1000), (2.0, 2.0));
+        assert_eq!(
+            regression(&[0, 1000, 2000], &[0.0, 2.0, 4.0], 1000),
+            (2.0, 2.0)
+        );
     }
 
     #[test]

@@ -1,4 +1,5 @@
-//! Aggregations that need all series of a group: topk, bottomk, limitk, limit_ratio, quantile, count_values.
+//! Aggregations that need all series of a group: topk, bottomk, limitk, limit_ratio, quantile,
+//! count_values.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -27,8 +28,8 @@ fn groups(by: &GroupBy, rows: &[Row]) -> (Vec<usize>, Vec<Labels>) {
     (of_row, labels)
 }
 
-/// Keeps the values that `topk`, `bottomk`, `limitk` or `limit_ratio` selects at each step. If there is only one step,
-/// rows are sorted by rank.
+/// Keeps the values that `topk`, `bottomk`, `limitk` or `limit_ratio` selects at each step. If
+/// there is only one step, rows are sorted by rank.
 pub(crate) fn select(
     aggregation: &Aggregation,
     param: &Steps,
@@ -38,7 +39,10 @@ pub(crate) fn select(
     notes: &mut Notes,
 ) -> Result<Vec<Row>, Error> {
     let values = || (0..len).map(|step| param.at(step));
-    let (most, least) = (values().fold(f64::NEG_INFINITY, f64::max), values().fold(f64::INFINITY, f64::min));
+    let (most, least) = (
+        values().fold(f64::NEG_INFINITY, f64::max),
+        values().fold(f64::INFINITY, f64::min),
+    );
     let has_nan = values().any(f64::is_nan);
     rows.sort_by(|a, b| a.labels.cmp(&b.labels));
     if aggregation.op == AggregateOp::LimitRatio {
@@ -49,7 +53,11 @@ pub(crate) fn select(
             return Err(Error::execution("Ratio value is NaN"));
         }
         let mut warn = |value: f64, to: f64| {
-            let detail = format!("{}, capping to {}", crate::number::format_g(value), crate::number::format_g(to));
+            let detail = format!(
+                "{}, capping to {}",
+                crate::number::format_g(value),
+                crate::number::format_g(to)
+            );
             notes.add(Note::InvalidRatio, param_span, &detail);
         };
         if most > 1.0 {
@@ -60,17 +68,23 @@ pub(crate) fn select(
         }
         return Ok(ratio(param, rows));
     }
-    // Nothing is selected if `k` is always below 1. That does not apply if `k` is always NaN, and so has no maximum.
+    // Nothing is selected if `k` is always below 1. That does not apply if `k` is always NaN, and
+    // so has no maximum.
     if most < 1.0 && !(has_nan && most == f64::NEG_INFINITY) {
         return Ok(vec![]);
     }
     if has_nan {
         return Err(Error::execution("Parameter value is NaN"));
     }
-    for (value, wrong, what) in [(least, least <= i64::MIN as f64, "under"), (most, most >= i64::MAX as f64, "over")] {
+    for (value, wrong, what) in [
+        (least, least <= i64::MIN as f64, "under"),
+        (most, most >= i64::MAX as f64, "over"),
+    ] {
         if wrong {
             let value = crate::number::format_g(value);
-            return Err(Error::execution(format!("Scalar value {value} {what}flows int64")));
+            return Err(Error::execution(format!(
+                "Scalar value {value} {what}flows int64"
+            )));
         }
     }
     let (of_row, labels) = groups(&aggregation.by, &rows);
@@ -79,7 +93,16 @@ pub(crate) fn select(
     if aggregation.op == AggregateOp::Limitk {
         return Ok(first_k(&k, rows, &of_row, labels.len(), len));
     }
-    Ok(best_k(aggregation.op, whole, &k, rows, &of_row, labels.len(), len, notes))
+    Ok(best_k(
+        aggregation.op,
+        whole,
+        &k,
+        rows,
+        &of_row,
+        labels.len(),
+        len,
+        notes,
+    ))
 }
 
 /// Keeps a series at the steps where its normalized hash is below the ratio.
@@ -88,7 +111,11 @@ fn ratio(param: &Steps, mut rows: Vec<Row>) -> Vec<Row> {
         let place = row.labels.hash64() as f64 / u64::MAX as f64;
         for step in 0..row.floats.len() {
             let ratio = param.at(step).clamp(-1.0, 1.0);
-            let kept = if ratio >= 0.0 { place < ratio } else { place >= 1.0 + ratio };
+            let kept = if ratio >= 0.0 {
+                place < ratio
+            } else {
+                place >= 1.0 + ratio
+            };
             if !kept {
                 row.set(step, None);
             }
@@ -98,7 +125,13 @@ fn ratio(param: &Steps, mut rows: Vec<Row>) -> Vec<Row> {
     rows
 }
 
-fn first_k(k: &dyn Fn(usize) -> usize, mut rows: Vec<Row>, of_row: &[usize], groups: usize, len: usize) -> Vec<Row> {
+fn first_k(
+    k: &dyn Fn(usize) -> usize,
+    mut rows: Vec<Row>,
+    of_row: &[usize],
+    groups: usize,
+    len: usize,
+) -> Vec<Row> {
     let mut taken = vec![0; groups * len];
     for (row, group) in rows.iter_mut().zip(of_row) {
         for step in 0..len {
@@ -133,8 +166,13 @@ fn best_k(
 ) -> Vec<Row> {
     let greatest = op == AggregateOp::Topk;
     // Lower-ranked values come first. NaN ranks below any number.
-    let worse =
-        |a: f64, b: f64| if a.is_nan() { !b.is_nan() } else { !b.is_nan() && if greatest { a < b } else { a > b } };
+    let worse = |a: f64, b: f64| {
+        if a.is_nan() {
+            !b.is_nan()
+        } else {
+            !b.is_nan() && if greatest { a < b } else { a > b }
+        }
+    };
     let mut heaps: Vec<Vec<Ranked>> = vec![vec![]; groups * len];
     for (i, row) in rows.iter().enumerate() {
         let cells = &mut heaps[of_row[i] * len..(of_row[i] + 1) * len];
@@ -151,7 +189,11 @@ fn best_k(
                 sift_down(heap, &worse);
             }
         }
-        if row.histograms.as_ref().is_some_and(|h| h.iter().any(Option::is_some)) {
+        if row
+            .histograms
+            .as_ref()
+            .is_some_and(|h| h.iter().any(Option::is_some))
+        {
             notes.add(Note::IgnoredInAggregation, span, op.as_str());
         }
     }
@@ -230,7 +272,10 @@ pub(crate) fn quantiles(
     }
     let (of_row, labels) = groups(&aggregation.by, rows);
     let mut members = vec![vec![]; labels.len()];
-    of_row.iter().zip(rows).for_each(|(group, row)| members[*group].push(row));
+    of_row
+        .iter()
+        .zip(rows)
+        .for_each(|(group, row)| members[*group].push(row));
     let mut found = vec![];
     let mut buffer = vec![];
     for (labels, members) in labels.into_iter().zip(members) {
@@ -240,8 +285,16 @@ pub(crate) fn quantiles(
         row.drop_name = members.iter().any(|member| member.drop_name);
         for step in 0..len {
             buffer.clear();
-            buffer.extend(members.iter().map(|member| member.floats[step]).filter(|value| !is_absent(*value)));
-            if members.iter().any(|member| member.histogram(step).is_some()) {
+            buffer.extend(
+                members
+                    .iter()
+                    .map(|member| member.floats[step])
+                    .filter(|value| !is_absent(*value)),
+            );
+            if members
+                .iter()
+                .any(|member| member.histogram(step).is_some())
+            {
                 notes.add(Note::IgnoredInAggregation, aggregation.span, "quantile");
             }
             if !buffer.is_empty() {
@@ -264,7 +317,10 @@ pub(crate) fn count_values(
     usage: &Usage,
 ) -> Result<Vec<Row>, Error> {
     if !crate::labels::is_label_name(label) {
-        return Err(Error::execution(format!("invalid label name {}", crate::quote(label))));
+        return Err(Error::execution(format!(
+            "invalid label name {}",
+            crate::quote(label)
+        )));
     }
     let mut by = aggregation.by.clone();
     if !by.without {
@@ -284,7 +340,8 @@ pub(crate) fn count_values(
                 continue;
             } else {
                 let value = row.floats[step];
-                let labels = || by.labels(&builder.set(label, &crate::number::format(value)).build());
+                let labels =
+                    || by.labels(&builder.set(label, &crate::number::format(value)).build());
                 known.entry(value.to_bits()).or_insert_with(labels).clone()
             };
             let counted = match counts.entry(labels) {

@@ -11,7 +11,11 @@ use crate::{Function, Span};
 
 /// Interpolates linearly between two samples. A counter that fell is assumed to restart at zero.
 fn interpolate(from: (i64, f64), to: (i64, f64), time: i64, counter: bool) -> f64 {
-    let start = if counter && to.1 < from.1 { 0.0 } else { from.1 };
+    let start = if counter && to.1 < from.1 {
+        0.0
+    } else {
+        from.1
+    };
     start + (to.1 - start) * (time - from.0) as f64 / (to.0 - from.0) as f64
 }
 
@@ -24,11 +28,24 @@ struct Completed {
 }
 
 /// Computes the values at `start` and `end` from the surrounding samples.
-fn complete(times: &[i64], values: &[f64], start: i64, end: i64, smooth: bool, counter: bool) -> Option<Completed> {
+fn complete(
+    times: &[i64],
+    values: &[f64],
+    start: i64,
+    end: i64,
+    smooth: bool,
+    counter: bool,
+) -> Option<Completed> {
     let most = times.len().checked_sub(1)?;
     // Find the last sample at or before the start. If there is no such sample, use the first one.
-    let first = times[..most].partition_point(|t| *t <= start).saturating_sub(1);
-    let last = if smooth { times[..most].partition_point(|t| *t < end) } else { most };
+    let first = times[..most]
+        .partition_point(|t| *t <= start)
+        .saturating_sub(1);
+    let last = if smooth {
+        times[..most].partition_point(|t| *t < end)
+    } else {
+        most
+    };
     if times[last] <= start || smooth && times[first] > end {
         return None;
     }
@@ -45,14 +62,30 @@ fn complete(times: &[i64], values: &[f64], start: i64, end: i64, smooth: bool, c
     } else {
         values[last - 1]
     };
-    let low = if times[first] <= start { first + 1 } else { first };
+    let low = if times[first] <= start {
+        first + 1
+    } else {
+        first
+    };
     let high = if times[last] >= end { last } else { last + 1 };
-    Some(Completed { left, right, inner: low..high.max(low) })
+    Some(Completed {
+        left,
+        right,
+        inner: low..high.max(low),
+    })
 }
 
 /// Returns the samples of a range selector, with added values at both bounds.
-pub(super) fn extend(times: &[i64], values: &[f64], start: i64, end: i64, smooth: bool) -> (Vec<i64>, Vec<f64>) {
-    let Some(done) = complete(times, values, start, end, smooth, false) else { return (vec![], vec![]) };
+pub(super) fn extend(
+    times: &[i64],
+    values: &[f64],
+    start: i64,
+    end: i64,
+    smooth: bool,
+) -> (Vec<i64>, Vec<f64>) {
+    let Some(done) = complete(times, values, start, end, smooth, false) else {
+        return (vec![], vec![]);
+    };
     let mut all = (vec![start], vec![done.left]);
     all.0.extend_from_slice(&times[done.inner.clone()]);
     all.1.extend_from_slice(&values[done.inner]);
@@ -72,13 +105,22 @@ pub(super) fn apply(samples: &Samples, row: &mut Row, context: &mut Context) {
     });
     for (step, end, floats, histograms) in points {
         let start = end - context.call.range_ms;
-        let (times, values) = (&samples.times[floats.clone()], &samples.values[floats.clone()]);
+        let (times, values) = (
+            &samples.times[floats.clone()],
+            &samples.values[floats.clone()],
+        );
         if matches!(function, Function::Changes | Function::Resets) {
             // `changes` and `resets` count from the sample at the start of the range.
             let histogram_times = &samples.histogram_times[histograms.clone()];
-            let part =
-                Samples { times, values, histogram_times, histograms: &samples.histograms[histograms], ..*samples };
-            if let Some(count) = super::range_histogram::count_changes(&part, function, Some(start)) {
+            let part = Samples {
+                times,
+                values,
+                histogram_times,
+                histograms: &samples.histograms[histograms],
+                ..*samples
+            };
+            if let Some(count) = super::range_histogram::count_changes(&part, function, Some(start))
+            {
                 row.floats[step] = count;
             }
             continue;
@@ -87,7 +129,9 @@ pub(super) fn apply(samples: &Samples, row: &mut Row, context: &mut Context) {
             context.note(Note::Mixed);
         } else if !floats.is_empty() {
             let counter = function != Function::Delta;
-            let Some(done) = complete(times, values, start, end, smooth, counter) else { continue };
+            let Some(done) = complete(times, values, start, end, smooth, counter) else {
+                continue;
+            };
             let mut growth = done.right - done.left;
             if counter {
                 let mut before = done.left;
@@ -98,11 +142,21 @@ pub(super) fn apply(samples: &Samples, row: &mut Row, context: &mut Context) {
                     before = *value;
                 }
             }
-            row.floats[step] =
-                if function == Function::Rate { growth / (context.call.range_ms as f64 / 1000.0) } else { growth };
+            row.floats[step] = if function == Function::Rate {
+                growth / (context.call.range_ms as f64 / 1000.0)
+            } else {
+                growth
+            };
         } else {
             let times = &samples.histogram_times[histograms.clone()];
-            if let Some(h) = histogram_growth(times, &samples.histograms[histograms], start, end, smooth, context) {
+            if let Some(h) = histogram_growth(
+                times,
+                &samples.histograms[histograms],
+                start,
+                end,
+                smooth,
+                context,
+            ) {
                 row.set_histogram(step, Arc::new(h));
             }
         }
@@ -130,7 +184,8 @@ pub(super) fn between(
         result.scale(fraction);
         return Some(result);
     }
-    let mut join = |joined: Result<crate::histogram::Joined, crate::histogram::Incompatible>, what: &str| match joined {
+    let mut join = |joined: Result<crate::histogram::Joined, crate::histogram::Incompatible>,
+                    what: &str| match joined {
         Ok(joined) => {
             if joined.reconciled {
                 notes.add(Note::BucketsReconciled, span, what);
@@ -159,8 +214,14 @@ fn histogram_growth(
 ) -> Option<Histogram> {
     let counter = context.call.function != Function::Delta;
     let most = times.len().checked_sub(1)?;
-    let first = times[..most].partition_point(|t| *t <= start).saturating_sub(1);
-    let last = if smooth { times[..most].partition_point(|t| *t < end) } else { most };
+    let first = times[..most]
+        .partition_point(|t| *t <= start)
+        .saturating_sub(1);
+    let last = if smooth {
+        times[..most].partition_point(|t| *t < end)
+    } else {
+        most
+    };
     if times[last] <= start || smooth && times[first] > end {
         return None;
     }
@@ -177,7 +238,14 @@ fn histogram_growth(
     let place = (context.call.arg_span, context.name);
     let at = |i: usize| (times[i], &*histograms[i]);
     let left = if smooth && times[first] < start {
-        between(at(first), at(first + 1), start, counter, context.notes, place)?
+        between(
+            at(first),
+            at(first + 1),
+            start,
+            counter,
+            context.notes,
+            place,
+        )?
     } else {
         (*histograms[first]).clone()
     };
@@ -195,7 +263,10 @@ fn histogram_growth(
     if counter {
         let mut from = first + 1;
         let mut before = &left;
-        if smooth && times[first] < start && histograms[first + 1].is_reset_after(&histograms[first]) {
+        if smooth
+            && times[first] < start
+            && histograms[first + 1].is_reset_after(&histograms[first])
+        {
             before = &histograms[first + 1];
             from += 1;
         }

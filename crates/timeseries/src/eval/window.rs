@@ -38,13 +38,19 @@ impl Window {
     /// Returns the first and last millisecond that the windows of all steps cover.
     pub(crate) fn bounds(&self) -> (i64, i64) {
         let last = self.grid.len.saturating_sub(1);
-        (self.reference(0) - self.before + 1, self.reference(last) + self.after)
+        (
+            self.reference(0) - self.before + 1,
+            self.reference(last) + self.after,
+        )
     }
 
-    /// Calls `each(step, reference, low, high)` for every step whose window `low..high` has samples.
+    /// Calls `each(step, reference, low, high)` for every step whose window `low..high` has
+    /// samples.
     #[inline]
     pub(crate) fn slide(&self, times: &[i64], mut each: impl FnMut(usize, i64, usize, usize)) {
-        let Some((first, last)) = times.first().zip(times.last()) else { return };
+        let Some((first, last)) = times.first().zip(times.last()) else {
+            return;
+        };
         let (mut low, mut high) = (0, 0);
         for step in self.steps(*first, *last) {
             let reference = self.reference(step);
@@ -69,7 +75,9 @@ impl Window {
         }
         // A step qualifies if `reference + after >= first` and `reference - before < last`.
         let shift = self.grid.start - self.offset;
-        let low = (first - self.after - shift).div_euclid(self.grid.step).max(0);
+        let low = (first - self.after - shift)
+            .div_euclid(self.grid.step)
+            .max(0);
         let high = ((last + self.before - shift).div_euclid(self.grid.step) + 1).max(0);
         (low as usize).min(self.grid.len)..(high as usize).min(self.grid.len)
     }
@@ -107,11 +115,26 @@ mod tests {
 
     #[test]
     fn windows_are_open_on_the_left() {
-        let grid = Grid { start: 0, step: 10, len: 5 };
-        let window = Window { grid, at: None, offset: 0, before: 20, after: 0 };
+        let grid = Grid {
+            start: 0,
+            step: 10,
+            len: 5,
+        };
+        let window = Window {
+            grid,
+            at: None,
+            offset: 0,
+            before: 20,
+            after: 0,
+        };
         let mut seen = vec![];
-        window.slide(&[0, 10, 20, 30], |step, _, low, high| seen.push((step, low, high)));
-        assert_eq!(seen, [(0, 0, 1), (1, 0, 2), (2, 1, 3), (3, 2, 4), (4, 3, 4)]);
+        window.slide(&[0, 10, 20, 30], |step, _, low, high| {
+            seen.push((step, low, high))
+        });
+        assert_eq!(
+            seen,
+            [(0, 0, 1), (1, 0, 2), (2, 1, 3), (3, 2, 4), (4, 3, 4)]
+        );
         assert_eq!(window.bounds(), (-19, 40));
     }
 }

@@ -1,10 +1,12 @@
-//! Adding, subtracting and scaling histograms whose layouts differ: both are first converted to a common layout.
+//! Adding, subtracting and scaling histograms whose layouts differ: both are first converted to a
+//! common layout.
 
 use std::borrow::Cow;
 
 use super::{Histogram, ResetHint};
 
-/// The error for combining a histogram that has exponential buckets with one that has custom buckets.
+/// The error for combining a histogram that has exponential buckets with one that has custom
+/// buckets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Incompatible;
 
@@ -23,7 +25,11 @@ pub(crate) fn two_sum(a: f64, b: f64) -> (f64, f64) {
     if sum.is_infinite() {
         return (sum, 0.0);
     }
-    let lost = if a.abs() >= b.abs() { (a - sum) + b } else { (b - sum) + a };
+    let lost = if a.abs() >= b.abs() {
+        (a - sum) + b
+    } else {
+        (b - sum) + a
+    };
     (sum, lost)
 }
 
@@ -51,7 +57,10 @@ impl Histogram {
         change(&mut self.zero_count);
         change(&mut self.count);
         change(&mut self.sum);
-        self.positive.iter_mut().chain(&mut self.negative).for_each(|bucket| change(&mut bucket.1));
+        self.positive
+            .iter_mut()
+            .chain(&mut self.negative)
+            .for_each(|bucket| change(&mut bucket.1));
     }
 
     /// Adds `other`. If the histograms are incompatible, this one is unchanged.
@@ -65,11 +74,19 @@ impl Histogram {
     }
 
     /// Adds `sign * other`. Rounding errors go into `lost`, which keeps this histogram's layout.
-    fn join(&mut self, other: &Self, sign: f64, mut lost: Option<&mut Self>) -> Result<Joined, Incompatible> {
+    fn join(
+        &mut self,
+        other: &Self,
+        sign: f64,
+        mut lost: Option<&mut Self>,
+    ) -> Result<Joined, Incompatible> {
         if self.is_custom() != other.is_custom() {
             return Err(Incompatible);
         }
-        let mut joined = Joined { collision: self.join_hint(other.hint), reconciled: false };
+        let mut joined = Joined {
+            collision: self.join_hint(other.hint),
+            reconciled: false,
+        };
         let mut other = Cow::Borrowed(other);
         if self.is_custom() {
             if self.custom_values != other.custom_values {
@@ -138,10 +155,19 @@ impl Histogram {
     pub(super) fn widen_zero(&mut self, threshold: f64) {
         let mut threshold = threshold;
         loop {
-            let cut = self.positive.iter().chain(&self.negative).filter(|(index, count)| {
-                *count != 0.0 && self.lower_bound(*index) < threshold && self.upper_bound(*index) > threshold
-            });
-            match cut.map(|(index, _)| self.upper_bound(*index)).reduce(f64::max) {
+            let cut = self
+                .positive
+                .iter()
+                .chain(&self.negative)
+                .filter(|(index, count)| {
+                    *count != 0.0
+                        && self.lower_bound(*index) < threshold
+                        && self.upper_bound(*index) > threshold
+                });
+            match cut
+                .map(|(index, _)| self.upper_bound(*index))
+                .reduce(f64::max)
+            {
                 Some(upper) => threshold = upper,
                 None => break,
             }
@@ -154,18 +180,31 @@ impl Histogram {
         if threshold == self.zero_threshold {
             return;
         }
-        let inside: Vec<(i32, f64)> = self.positive.iter().chain(&self.negative).copied().collect();
-        let inside = inside.into_iter().filter(|(index, _)| self.lower_bound(*index) < threshold);
+        let inside: Vec<(i32, f64)> = self
+            .positive
+            .iter()
+            .chain(&self.negative)
+            .copied()
+            .collect();
+        let inside = inside
+            .into_iter()
+            .filter(|(index, _)| self.lower_bound(*index) < threshold);
         let (mut sum, mut missing) = (self.zero_count, 0.0);
         for (_, count) in inside {
             let (next, lost) = two_sum(sum, count);
             (sum, missing) = (next, missing + lost);
         }
         self.zero_count = sum + missing;
-        let (positive, negative) = (std::mem::take(&mut self.positive), std::mem::take(&mut self.negative));
-        let outside = |bucket: &(i32, f64)| self.lower_bound(bucket.0) >= threshold && bucket.1 != 0.0;
-        let (positive, negative) =
-            (positive.into_iter().filter(outside).collect(), negative.into_iter().filter(outside).collect());
+        let (positive, negative) = (
+            std::mem::take(&mut self.positive),
+            std::mem::take(&mut self.negative),
+        );
+        let outside =
+            |bucket: &(i32, f64)| self.lower_bound(bucket.0) >= threshold && bucket.1 != 0.0;
+        let (positive, negative) = (
+            positive.into_iter().filter(outside).collect(),
+            negative.into_iter().filter(outside).collect(),
+        );
         (self.positive, self.negative, self.zero_threshold) = (positive, negative, threshold);
     }
 
@@ -176,7 +215,9 @@ impl Histogram {
         }
         let shift = self.schema - schema;
         for buckets in [&mut self.positive, &mut self.negative] {
-            let moved = buckets.iter().map(|(index, count)| (((index - 1) >> shift) + 1, *count));
+            let moved = buckets
+                .iter()
+                .map(|(index, count)| (((index - 1) >> shift) + 1, *count));
             *buckets = gather(moved);
         }
         self.schema = schema;
@@ -185,10 +226,16 @@ impl Histogram {
     /// Merges custom buckets into `bounds`, which must be a subset of the current bounds.
     pub(super) fn rebase(&mut self, bounds: &[f64]) {
         let target = |index: &i32| {
-            let bound = usize::try_from(*index).ok().and_then(|i| self.custom_values.get(i));
+            let bound = usize::try_from(*index)
+                .ok()
+                .and_then(|i| self.custom_values.get(i));
             bound.map_or(bounds.len(), |bound| bounds.partition_point(|b| b < bound)) as i32
         };
-        self.positive = gather(self.positive.iter().map(|(index, count)| (target(index), *count)));
+        self.positive = gather(
+            self.positive
+                .iter()
+                .map(|(index, count)| (target(index), *count)),
+        );
         self.custom_values = bounds.to_vec();
     }
 }
@@ -206,7 +253,12 @@ fn gather(buckets: impl Iterator<Item = (i32, f64)>) -> Vec<(i32, f64)> {
 }
 
 /// Computes `a + sign * b` for each bucket.
-fn merge(a: &[(i32, f64)], b: &[(i32, f64)], sign: f64, lost: &mut Vec<(i32, f64)>) -> Vec<(i32, f64)> {
+fn merge(
+    a: &[(i32, f64)],
+    b: &[(i32, f64)],
+    sign: f64,
+    lost: &mut Vec<(i32, f64)>,
+) -> Vec<(i32, f64)> {
     let mut merged = Vec::with_capacity(a.len().max(b.len()));
     let (mut i, mut j) = (0, 0);
     loop {
@@ -240,7 +292,10 @@ fn merge(a: &[(i32, f64)], b: &[(i32, f64)], sign: f64, lost: &mut Vec<(i32, f64
 }
 
 fn intersection(a: &[f64], b: &[f64]) -> Vec<f64> {
-    a.iter().copied().filter(|bound| b.contains(bound)).collect()
+    a.iter()
+        .copied()
+        .filter(|bound| b.contains(bound))
+        .collect()
 }
 
 /// A sum of histograms with compensation for rounding errors.
@@ -253,9 +308,21 @@ pub(crate) struct Total {
 impl Total {
     /// Starts a sum with one histogram.
     pub(crate) fn new(first: &Histogram) -> Self {
-        let (schema, zero_threshold, custom_values) = (first.schema, first.zero_threshold, first.custom_values.clone());
-        let lost = Histogram { schema, zero_threshold, custom_values, ..Histogram::default() };
-        Self { sum: first.clone(), lost }
+        let (schema, zero_threshold, custom_values) = (
+            first.schema,
+            first.zero_threshold,
+            first.custom_values.clone(),
+        );
+        let lost = Histogram {
+            schema,
+            zero_threshold,
+            custom_values,
+            ..Histogram::default()
+        };
+        Self {
+            sum: first.clone(),
+            lost,
+        }
     }
 
     /// Returns the sum and its rounding compensation.
@@ -297,8 +364,8 @@ impl Total {
         }
         self.lost.hint = self.sum.hint;
         let Self { mut sum, lost } = self;
-        // The sum and its rounding compensation have the same bucket layout, because they were changed together. After
-        // an overflow, the compensation is NaN.
+        // The sum and its rounding compensation have the same bucket layout, because they were
+        // changed together. After an overflow, the compensation is NaN.
         if !lost.sum.is_nan() && !sum.sum.is_nan() {
             let _joined = sum.add(&lost);
         } else {
@@ -318,7 +385,13 @@ mod tests {
 
     fn histogram(schema: i32, positive: &[(i32, f64)]) -> Histogram {
         let count = positive.iter().map(|b| b.1).sum();
-        Histogram { schema, count, sum: count, positive: positive.to_vec(), ..Histogram::default() }
+        Histogram {
+            schema,
+            count,
+            sum: count,
+            positive: positive.to_vec(),
+            ..Histogram::default()
+        }
     }
 
     #[test]
@@ -326,9 +399,19 @@ mod tests {
         let mut a = histogram(1, &[(1, 1.0), (2, 2.0), (3, 4.0)]);
         let b = histogram(0, &[(1, 10.0), (5, 1.0)]);
         assert!(a.add(&b).is_ok());
-        assert_eq!((a.schema, a.positive.as_slice()), (0, [(1, 13.0), (2, 4.0), (5, 1.0)].as_slice()));
-        let mut wide = Histogram { zero_threshold: 3.0, zero_count: 1.0, ..histogram(0, &[(4, 1.0)]) };
-        assert!(wide.add(&histogram(0, &[(1, 1.0), (2, 1.0), (4, 2.0)])).is_ok());
+        assert_eq!(
+            (a.schema, a.positive.as_slice()),
+            (0, [(1, 13.0), (2, 4.0), (5, 1.0)].as_slice())
+        );
+        let mut wide = Histogram {
+            zero_threshold: 3.0,
+            zero_count: 1.0,
+            ..histogram(0, &[(4, 1.0)])
+        };
+        assert!(
+            wide.add(&histogram(0, &[(1, 1.0), (2, 1.0), (4, 2.0)]))
+                .is_ok()
+        );
         // The threshold fell inside the bucket (2, 4], so it was widened to 4.
         assert_eq!((wide.zero_threshold, wide.zero_count), (4.0, 3.0));
         assert_eq!(wide.positive, [(4, 3.0)]);

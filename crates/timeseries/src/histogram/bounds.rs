@@ -1,5 +1,6 @@
-//! The bounds of exponential buckets, with exactly the digits that Prometheus' servers and clients use. Their tables
-//! approximate powers of two. A more accurate bound would print differently in answers.
+//! The bounds of exponential buckets, with exactly the digits that Prometheus' servers and clients
+//! use. Their tables approximate powers of two. A more accurate bound would print differently in
+//! answers.
 
 use std::sync::LazyLock;
 
@@ -14,7 +15,11 @@ static TABLES: LazyLock<Vec<Vec<f64>>> = LazyLock::new(|| {
         let factor = power_of_two(power_of_two(-f64::from(schema)));
         let mut bounds = vec![0.5];
         for at in 1..1 << schema {
-            bounds.push(if at % 2 == 0 { coarser[at / 2] } else { bounds[at - 1] * factor });
+            bounds.push(if at % 2 == 0 {
+                coarser[at / 2]
+            } else {
+                bounds[at - 1] * factor
+            });
         }
         tables.push(bounds);
     }
@@ -29,8 +34,8 @@ pub(super) fn of(index: i32, schema: i32) -> f64 {
     2.0 * bound * f64::from(index >> schema).exp2()
 }
 
-/// Returns 2 to the power of `x`. It uses the same polynomial as Go's `math.Exp2`, which comes from FreeBSD's
-/// `e_exp.c`.
+/// Returns 2 to the power of `x`. It uses the same polynomial as Go's `math.Exp2`, which comes from
+/// FreeBSD's `e_exp.c`.
 fn power_of_two(x: f64) -> f64 {
     const LN2_HIGH: f64 = 6.931_471_803_691_238e-1;
     const LN2_LOW: f64 = 1.908_214_929_270_587_7e-10;
@@ -46,7 +51,10 @@ fn power_of_two(x: f64) -> f64 {
     let (high, low) = (rest * LN2_HIGH, -rest * LN2_LOW);
     let reduced = high - low;
     let square = reduced * reduced;
-    let series = COEFFICIENTS.iter().rev().fold(0.0, |sum, coefficient| coefficient + square * sum);
+    let series = COEFFICIENTS
+        .iter()
+        .rev()
+        .fold(0.0, |sum, coefficient| coefficient + square * sum);
     let c = reduced - square * series;
     (1.0 - ((low - (reduced * c) / (2.0 - c)) - high)) * whole.exp2()
 }

@@ -1,4 +1,5 @@
-//! Computes quantiles and fractions of classic histograms, which have a cumulative count for each upper bound.
+//! Computes quantiles and fractions of classic histograms, which have a cumulative count for each
+//! upper bound.
 
 /// A relative difference this small is a rounding error.
 const SMALL_DELTA: f64 = 1e-12;
@@ -11,7 +12,8 @@ pub(crate) struct Forced {
     pub max_diff: f64,
 }
 
-/// Sorts buckets by bound and sums those with equal bounds. Returns `None` if the +Inf bucket is missing.
+/// Sorts buckets by bound and sums those with equal bounds. Returns `None` if the +Inf bucket is
+/// missing.
 fn prepare(buckets: &mut Vec<(f64, f64)>) -> Option<()> {
     buckets.sort_by(|a, b| a.0.total_cmp(&b.0));
     buckets.dedup_by(|next, kept| {
@@ -21,7 +23,10 @@ fn prepare(buckets: &mut Vec<(f64, f64)>) -> Option<()> {
         }
         same
     });
-    buckets.last().filter(|bucket| bucket.0 == f64::INFINITY).map(|_| ())
+    buckets
+        .last()
+        .filter(|bucket| bucket.0 == f64::INFINITY)
+        .map(|_| ())
 }
 
 /// Returns whether two numbers differ by no more than `tolerance` of their mean size.
@@ -36,8 +41,9 @@ pub(crate) fn almost_equal(a: f64, b: f64, tolerance: f64) -> bool {
     difference / size.min(f64::MAX) < tolerance
 }
 
-/// Makes the cumulative bucket counts monotonic: a count below the previous bucket's count is set to that count.
-/// Returns a summary of the corrections, ignoring those that only fix rounding errors.
+/// Makes the cumulative bucket counts monotonic: a count below the previous bucket's count is set
+/// to that count. Returns a summary of the corrections, ignoring those that only fix rounding
+/// errors.
 fn make_monotonic(buckets: &mut [(f64, f64)]) -> Option<Forced> {
     let mut forced: Option<Forced> = None;
     let mut previous = buckets.first()?.1;
@@ -47,7 +53,11 @@ fn make_monotonic(buckets: &mut [(f64, f64)]) -> Option<Forced> {
         } else if *count < previous {
             let diff = previous - *count;
             *count = previous;
-            let f = forced.get_or_insert(Forced { min_bucket: *bound, max_bucket: *bound, max_diff: diff });
+            let f = forced.get_or_insert(Forced {
+                min_bucket: *bound,
+                max_bucket: *bound,
+                max_diff: diff,
+            });
             f.min_bucket = f.min_bucket.min(*bound);
             f.max_bucket = f.max_bucket.max(*bound);
             f.max_diff = f.max_diff.max(diff);
@@ -58,8 +68,8 @@ fn make_monotonic(buckets: &mut [(f64, f64)]) -> Option<Forced> {
     forced
 }
 
-/// Returns the first bucket whose count reaches `rank`, or else the number of buckets. It bisects exactly as Prometheus
-/// does, which matters if counts are NaN.
+/// Returns the first bucket whose count reaches `rank`, or else the number of buckets. It bisects
+/// exactly as Prometheus does, which matters if counts are NaN.
 fn first_of_rank(buckets: &[(f64, f64)], rank: f64) -> usize {
     let (mut low, mut high) = (0, buckets.len());
     while low < high {
@@ -126,14 +136,22 @@ pub(crate) fn fraction(lower: f64, upper: f64, buckets: &mut Vec<(f64, f64)>) ->
     }
     let rank_of = |value: f64| {
         let mut below = 0.0;
-        let mut start = if buckets[0].0 <= 0.0 { f64::NEG_INFINITY } else { 0.0 };
+        let mut start = if buckets[0].0 <= 0.0 {
+            f64::NEG_INFINITY
+        } else {
+            0.0
+        };
         for (end, total) in buckets.iter() {
             if start >= value {
                 return below;
             }
             if *end > value {
                 let open = start == f64::NEG_INFINITY;
-                return if open { *total } else { below + (total - below) * (value - start) / (end - start) };
+                return if open {
+                    *total
+                } else {
+                    below + (total - below) * (value - start) / (end - start)
+                };
             }
             (below, start) = (*total, *end);
         }
@@ -153,7 +171,13 @@ mod tests {
     #[test]
     fn quantiles_interpolate() {
         let buckets = [(1.0, 10.0), (2.0, 20.0), (f64::INFINITY, 20.0)];
-        for (q, expected) in [(0.25, 0.5), (0.75, 1.5), (1.0, 2.0), (-1.0, f64::NEG_INFINITY), (2.0, f64::INFINITY)] {
+        for (q, expected) in [
+            (0.25, 0.5),
+            (0.75, 1.5),
+            (1.0, 2.0),
+            (-1.0, f64::NEG_INFINITY),
+            (2.0, f64::INFINITY),
+        ] {
             assert_eq!(quantile(q, &mut buckets.to_vec()), (expected, None), "{q}");
         }
         assert!(quantile(0.5, &mut vec![(1.0, 1.0)]).0.is_nan());
@@ -162,7 +186,17 @@ mod tests {
 
     #[test]
     fn falling_counts_are_raised() {
-        let (_, forced) = quantile(0.5, &mut vec![(1.0, 10.0), (2.0, 5.0), (f64::INFINITY, 20.0)]);
-        assert_eq!(forced, Some(Forced { min_bucket: 2.0, max_bucket: 2.0, max_diff: 5.0 }));
+        let (_, forced) = quantile(
+            0.5,
+            &mut vec![(1.0, 10.0), (2.0, 5.0), (f64::INFINITY, 20.0)],
+        );
+        assert_eq!(
+            forced,
+            Some(Forced {
+                min_bucket: 2.0,
+                max_bucket: 2.0,
+                max_diff: 5.0
+            })
+        );
     }
 }

@@ -34,8 +34,8 @@ pub enum ResetHint {
 /// A native histogram.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Histogram {
-    /// The bucket layout. From -4 to 8, bounds grow by a factor of 2^(2^-schema). With [`CUSTOM_BUCKETS`], the bounds
-    /// are `custom_values`.
+    /// The bucket layout. From -4 to 8, bounds grow by a factor of 2^(2^-schema). With
+    /// [`CUSTOM_BUCKETS`], the bounds are `custom_values`.
     pub schema: i32,
     /// The total number of observations.
     pub count: f64,
@@ -45,8 +45,8 @@ pub struct Histogram {
     pub zero_threshold: f64,
     /// Observations in the zero bucket.
     pub zero_count: f64,
-    /// Index and count (not a difference) of each positive bucket, sorted by index. The bucket of index i ends
-    /// at 2^(i * 2^-schema), or at `custom_values[i]`.
+    /// Index and count (not a difference) of each positive bucket, sorted by index. The bucket of
+    /// index i ends at 2^(i * 2^-schema), or at `custom_values[i]`.
     pub positive: Vec<(i32, f64)>,
     /// The negative buckets, in the same form as `positive`.
     pub negative: Vec<(i32, f64)>,
@@ -62,7 +62,8 @@ impl Histogram {
         self.schema == CUSTOM_BUCKETS
     }
 
-    /// Builds buckets from spans and their counts. Each span is the gap after the previous span, and a length.
+    /// Builds buckets from spans and their counts. Each span is the gap after the previous span,
+    /// and a length.
     pub fn buckets_of_spans(spans: &[(i32, u32)], counts: &[f64]) -> Vec<(i32, f64)> {
         let mut counts = counts.iter();
         let mut index = 0i32;
@@ -70,7 +71,9 @@ impl Histogram {
         for (gap, length) in spans {
             index = index.saturating_add(*gap);
             for _ in 0..*length {
-                let Some(count) = counts.next() else { return buckets };
+                let Some(count) = counts.next() else {
+                    return buckets;
+                };
                 buckets.push((index, *count));
                 index = index.saturating_add(1);
             }
@@ -92,14 +95,20 @@ impl Histogram {
 
     pub(crate) fn has_overflow(&self) -> bool {
         let buckets = self.positive.iter().chain(&self.negative).map(|b| b.1);
-        [self.zero_count, self.count, self.sum].into_iter().chain(buckets).any(f64::is_infinite)
+        [self.zero_count, self.count, self.sum]
+            .into_iter()
+            .chain(buckets)
+            .any(f64::is_infinite)
     }
 
     /// Returns whether both histograms are bitwise equal, ignoring their hints.
     pub(crate) fn same(&self, other: &Self) -> bool {
         let numbers = |h: &Self| [h.count.to_bits(), h.sum.to_bits(), h.zero_count.to_bits()];
         let buckets = |a: &[(i32, f64)], b: &[(i32, f64)]| {
-            a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a.0 == b.0 && a.1.to_bits() == b.1.to_bits())
+            a.len() == b.len()
+                && a.iter()
+                    .zip(b)
+                    .all(|(a, b)| a.0 == b.0 && a.1.to_bits() == b.1.to_bits())
         };
         self.schema == other.schema
             && numbers(self) == numbers(other)

@@ -14,7 +14,8 @@ pub(crate) enum Notice {
 }
 
 impl Histogram {
-    /// Moves one bound of the zero bucket to 0 if the histogram's other buckets are all positive or all negative.
+    /// Moves one bound of the zero bucket to 0 if the histogram's other buckets are all positive or
+    /// all negative.
     fn one_sided(&self, bucket: &mut Bucket) {
         match (self.negative.is_empty(), self.positive.is_empty()) {
             (true, false) => bucket.lower = 0.0,
@@ -23,8 +24,8 @@ impl Histogram {
         }
     }
 
-    /// Returns the `q` quantile. It interpolates linearly in custom buckets and the zero bucket, otherwise
-    /// exponentially.
+    /// Returns the `q` quantile. It interpolates linearly in custom buckets and the zero bucket,
+    /// otherwise exponentially.
     pub(crate) fn quantile(&self, q: f64) -> (f64, Option<Notice>) {
         if q < 0.0 {
             return (f64::NEG_INFINITY, None);
@@ -35,8 +36,8 @@ impl Histogram {
         if self.count == 0.0 || q.is_nan() {
             return (f64::NAN, None);
         }
-        // Search the buckets from the end that is nearer to the quantile, to minimize the effect of NaN observations
-        // and rounding.
+        // Search the buckets from the end that is nearer to the quantile, to minimize the effect of
+        // NaN observations and rounding.
         let has_nan = self.sum.is_nan();
         let forwards = has_nan || q < 0.5;
         let mut buckets = self.buckets();
@@ -45,7 +46,13 @@ impl Histogram {
         }
         let mut rank = if forwards { q } else { 1.0 - q } * self.count;
         let mut count = 0.0;
-        let mut bucket = Bucket { lower: 0.0, upper: 0.0, lower_inclusive: false, upper_inclusive: false, count: 0.0 };
+        let mut bucket = Bucket {
+            lower: 0.0,
+            upper: 0.0,
+            lower_inclusive: false,
+            upper_inclusive: false,
+            count: 0.0,
+        };
         let mut rest = buckets.iter();
         for next in rest.by_ref() {
             bucket = *next;
@@ -68,14 +75,25 @@ impl Histogram {
         }
         count = count.min(self.count);
         if count < rank {
-            return if has_nan { (f64::NAN, Some(Notice::Result)) } else { (bucket.upper, None) };
+            return if has_nan {
+                (f64::NAN, Some(Notice::Result))
+            } else {
+                (bucket.upper, None)
+            };
         }
-        rank = if forwards { rank - (count - bucket.count) } else { count - rank };
+        rank = if forwards {
+            rank - (count - bucket.count)
+        } else {
+            count - rank
+        };
         let seen = count + rest.map(|b| b.count).sum::<f64>();
         let notice = (has_nan && seen < self.count).then_some(Notice::Skew);
         let fraction = rank / bucket.count;
         if self.is_custom() || bucket.lower <= 0.0 && bucket.upper >= 0.0 {
-            return (bucket.lower + (bucket.upper - bucket.lower) * fraction, notice);
+            return (
+                bucket.lower + (bucket.upper - bucket.lower) * fraction,
+                notice,
+            );
         }
         let (lower, upper) = (bucket.lower.abs().log2(), bucket.upper.abs().log2());
         let value = if bucket.lower > 0.0 {
@@ -99,7 +117,11 @@ impl Histogram {
         let has_nan = self.sum.is_nan();
         let most = if has_nan { total } else { self.count };
         let notice = (has_nan && total < self.count).then_some(Notice::Fraction);
-        let rank = |value: f64| self.rank(&buckets, value).filter(|rank| *rank <= most).unwrap_or(most);
+        let rank = |value: f64| {
+            self.rank(&buckets, value)
+                .filter(|rank| *rank <= most)
+                .unwrap_or(most)
+        };
         ((rank(upper) - rank(lower)) / self.count, notice)
     }
 
@@ -123,7 +145,12 @@ impl Histogram {
             if bucket.upper > value {
                 // Without a lower bound there is nothing to interpolate.
                 let open = linear && bucket.lower == f64::NEG_INFINITY;
-                let inside = bucket.count * if open { 1.0 } else { bucket.fraction_below(value, linear) };
+                let inside = bucket.count
+                    * if open {
+                        1.0
+                    } else {
+                        bucket.fraction_below(value, linear)
+                    };
                 return Some(if open { bucket.count } else { rank + inside });
             }
             rank += bucket.count;
@@ -143,7 +170,8 @@ impl Histogram {
             } else {
                 (bucket.upper * bucket.lower).sqrt().copysign(bucket.upper)
             };
-            let (next, lost) = super::arithmetic::two_sum(sum, bucket.count * (middle - mean) * (middle - mean));
+            let (next, lost) =
+                super::arithmetic::two_sum(sum, bucket.count * (middle - mean) * (middle - mean));
             (sum, missing) = (next, missing + lost);
         }
         (sum + missing) / self.count

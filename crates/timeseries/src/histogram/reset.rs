@@ -10,7 +10,9 @@ impl Histogram {
             ResetHint::NotReset => return false,
             ResetHint::Unknown | ResetHint::Gauge => {}
         }
-        if self.count < previous.count || self.schema > previous.schema || self.zero_threshold < previous.zero_threshold
+        if self.count < previous.count
+            || self.schema > previous.schema
+            || self.zero_threshold < previous.zero_threshold
         {
             return true;
         }
@@ -41,8 +43,12 @@ impl Histogram {
         if self.custom_values == previous.custom_values {
             return shrank(&previous.positive, &self.positive);
         }
-        let bounds: Vec<f64> =
-            self.custom_values.iter().copied().filter(|bound| previous.custom_values.contains(bound)).collect();
+        let bounds: Vec<f64> = self
+            .custom_values
+            .iter()
+            .copied()
+            .filter(|bound| previous.custom_values.contains(bound))
+            .collect();
         let (mut now, mut before) = (self.clone(), previous.clone());
         now.rebase(&bounds);
         before.rebase(&bounds);
@@ -52,8 +58,11 @@ impl Histogram {
 
 /// Returns whether a bucket lost observations.
 fn shrank(before: &[(i32, f64)], now: &[(i32, f64)]) -> bool {
-    before.iter().filter(|bucket| bucket.1 != 0.0).any(|(index, count)| {
-        let found = now.binary_search_by_key(index, |bucket| bucket.0);
-        found.map_or(true, |at| now[at].1 < *count)
-    })
+    before
+        .iter()
+        .filter(|bucket| bucket.1 != 0.0)
+        .any(|(index, count)| {
+            let found = now.binary_search_by_key(index, |bucket| bucket.0);
+            found.map_or(true, |at| now[at].1 < *count)
+        })
 }

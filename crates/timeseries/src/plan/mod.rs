@@ -1,4 +1,5 @@
-//! A plan is a tree whose leaves are the query's selectors. Folds evaluate the leaves one series at a time.
+//! A plan is a tree whose leaves are the query's selectors. Folds evaluate the leaves one series at
+//! a time.
 
 mod builder;
 
@@ -38,23 +39,31 @@ pub enum Read {
 impl Read {
     pub(crate) fn takes_starts(&self) -> bool {
         use Function::{Increase, Irate, Rate, Resets};
-        let Read::Range(call) = self else { return false };
+        let Read::Range(call) = self else {
+            return false;
+        };
         call.widening.is_none() && matches!(call.function, Rate | Increase | Irate | Resets)
     }
 
     /// Returns whether adding a constant to all values leaves the result unchanged.
     pub(crate) fn takes_changes(&self) -> bool {
         use Function::{
-            AbsentOverTime, Changes, CountOverTime, Delta, Deriv, Idelta, Increase, Irate, PresentOverTime, Rate,
-            Resets,
+            AbsentOverTime, Changes, CountOverTime, Delta, Deriv, Idelta, Increase, Irate,
+            PresentOverTime, Rate, Resets,
         };
         match self {
             Read::Time | Read::InfoTime => true,
             Read::Latest | Read::Smoothed | Read::Raw => false,
             Read::Range(call) => {
-                let adds_up =
-                    matches!(call.function, Rate | Increase | Irate | Delta | Idelta | Deriv | Changes | Resets);
-                adds_up || matches!(call.function, CountOverTime | PresentOverTime | AbsentOverTime)
+                let adds_up = matches!(
+                    call.function,
+                    Rate | Increase | Irate | Delta | Idelta | Deriv | Changes | Resets
+                );
+                adds_up
+                    || matches!(
+                        call.function,
+                        CountOverTime | PresentOverTime | AbsentOverTime
+                    )
             }
         }
     }
@@ -68,8 +77,8 @@ pub struct Leaf {
     pub window: Window,
     pub read: Read,
     pub drop_name: bool,
-    /// Whether to detect counter resets of histograms. Prometheus does so under `histogram_count` and similar
-    /// functions.
+    /// Whether to detect counter resets of histograms. Prometheus does so under `histogram_count`
+    /// and similar functions.
     pub finds_resets: bool,
     pub(crate) maps: Vec<Map>,
     pub(crate) group: Option<Arc<Aggregation>>,
@@ -160,8 +169,8 @@ pub enum Node {
         span: Span,
         node: Box<Node>,
     },
-    /// `histogram_quantile` and related functions. `histogram_quantiles` writes each quantile into the label named
-    /// `label`.
+    /// `histogram_quantile` and related functions. `histogram_quantiles` writes each quantile into
+    /// the label named `label`.
     Ask {
         function: Function,
         label: String,
@@ -181,18 +190,28 @@ impl Node {
     /// Evaluates a scalar at each step of `grid`, if it needs no series.
     pub(crate) fn free(&self, grid: &Grid, usage: &Usage) -> Result<Option<Steps>, Error> {
         let both = |a: &Self, b: &Self, op: &dyn Fn(f64, f64) -> f64| {
-            let (Some(a), Some(b)) = (a.free(grid, usage)?, b.free(grid, usage)?) else { return Ok(None) };
+            let (Some(a), Some(b)) = (a.free(grid, usage)?, b.free(grid, usage)?) else {
+                return Ok(None);
+            };
             if let (Steps::One(a), Steps::One(b)) = (&a, &b) {
                 return Ok(Some(Steps::One(op(*a, *b))));
             }
             usage.keep(grid.len)?;
-            Ok(Some(Steps::Each((0..grid.len).map(|step| op(a.at(step), b.at(step))).collect())))
+            Ok(Some(Steps::Each(
+                (0..grid.len)
+                    .map(|step| op(a.at(step), b.at(step)))
+                    .collect(),
+            )))
         };
         match self {
             Self::Number(value) => Ok(Some(Steps::One(*value))),
             Self::Time => {
                 usage.keep(grid.len)?;
-                Ok(Some(Steps::Each((0..grid.len).map(|step| grid.time(step) as f64 / 1000.0).collect())))
+                Ok(Some(Steps::Each(
+                    (0..grid.len)
+                        .map(|step| grid.time(step) as f64 / 1000.0)
+                        .collect(),
+                )))
             }
             Self::ScalarOp(op, a, b) => both(a, b, &|a, b| float_op(*op, a, b)),
             Self::ScalarBest(greatest, a, b) => both(a, b, &|a, b| best(*greatest, a, b)),
@@ -203,7 +222,11 @@ impl Node {
 
 /// Returns the larger of two numbers if `greatest` is set, otherwise the smaller.
 pub(crate) fn best(greatest: bool, a: f64, b: f64) -> f64 {
-    if greatest { maps::greater(a, b) } else { maps::lesser(a, b) }
+    if greatest {
+        maps::greater(a, b)
+    } else {
+        maps::lesser(a, b)
+    }
 }
 
 /// A compiled query: its selectors, and the tree of operations on their results.

@@ -41,13 +41,21 @@ impl Cursor<'_> {
         let (pipeline, mut metrics) = self.calculation(COMPARISON)?;
         if let Some(metrics) = &mut metrics {
             while self.eat("|") {
-                let op = self.one_of(&[("topk", AggregateOp::Topk), ("bottomk", AggregateOp::Bottomk)]);
+                let op = self.one_of(&[
+                    ("topk", AggregateOp::Topk),
+                    ("bottomk", AggregateOp::Bottomk),
+                ]);
                 let op = op.ok_or_else(|| self.expected("topk or bottomk"))?;
-                metrics.after.push(After::Top(op, self.in_parentheses(Self::count)? as f64));
+                metrics
+                    .after
+                    .push(After::Top(op, self.in_parentheses(Self::count)? as f64));
                 self.operations(metrics, COMPARISON)?;
             }
             let is_compare = matches!(metrics.function, Function::Compare { .. });
-            self.require(!is_compare || metrics.after.is_empty(), "compare() must be the last stage")?;
+            self.require(
+                !is_compare || metrics.after.is_empty(),
+                "compare() must be the last stage",
+            )?;
         }
         Ok((pipeline, metrics))
     }
@@ -56,34 +64,58 @@ impl Cursor<'_> {
     /// `({} | rate()) * 60`. Stops at the first operator whose precedence is below `least`.
     fn calculation(&mut self, least: u8) -> Result<Parsed> {
         let mut ahead = self.clone();
-        let leading = ahead.number().ok().zip(ahead.take(operator)).filter(|_| ahead.rest.starts_with(['(', '{']));
-        let (pipeline, mut metrics) =
-            if let Some((scalar, (op, level))) = leading.filter(|(_, (_, level))| *level >= least) {
-                *self = ahead;
-                let (pipeline, metrics) = self.nested(|c| c.calculation(level + 1))?;
-                let mut metrics = metrics.ok_or_else(|| self.expected("a metrics function such as | rate()"))?;
-                metrics.after.push(After::Scalar { op, scalar, scalar_left: true });
-                (pipeline, Some(metrics))
-            } else if self.peek() == "(" && self.clone().in_parentheses(Self::pipeline).is_err() {
-                self.in_parentheses(Self::query)?
-            } else {
-                (self.pipeline()?, self.eat("|").then(|| self.function()).transpose()?)
-            };
-        metrics.iter_mut().try_for_each(|metrics| self.operations(metrics, least))?;
+        let leading = ahead
+            .number()
+            .ok()
+            .zip(ahead.take(operator))
+            .filter(|_| ahead.rest.starts_with(['(', '{']));
+        let (pipeline, mut metrics) = if let Some((scalar, (op, level))) =
+            leading.filter(|(_, (_, level))| *level >= least)
+        {
+            *self = ahead;
+            let (pipeline, metrics) = self.nested(|c| c.calculation(level + 1))?;
+            let mut metrics =
+                metrics.ok_or_else(|| self.expected("a metrics function such as | rate()"))?;
+            metrics.after.push(After::Scalar {
+                op,
+                scalar,
+                scalar_left: true,
+            });
+            (pipeline, Some(metrics))
+        } else if self.peek() == "(" && self.clone().in_parentheses(Self::pipeline).is_err() {
+            self.in_parentheses(Self::query)?
+        } else {
+            (
+                self.pipeline()?,
+                self.eat("|").then(|| self.function()).transpose()?,
+            )
+        };
+        metrics
+            .iter_mut()
+            .try_for_each(|metrics| self.operations(metrics, least))?;
         Ok((pipeline, metrics))
     }
 
     fn operations(&mut self, metrics: &mut Metrics, least: u8) -> Result<()> {
         while let Some((op, scalar)) = self.operation(least)? {
-            metrics.after.push(After::Scalar { op, scalar, scalar_left: false });
+            metrics.after.push(After::Scalar {
+                op,
+                scalar,
+                scalar_left: false,
+            });
         }
         Ok(())
     }
 
-    /// Parses an operator whose precedence is at least `least`, and evaluates the constant expression on its right.
+    /// Parses an operator whose precedence is at least `least`, and evaluates the constant
+    /// expression on its right.
     fn operation(&mut self, least: u8) -> Result<Option<(BinaryOp, f64)>> {
-        let found = self.take(|token| operator(token).filter(|(_, level)| *level >= least && !token.ends_with('~')));
-        let Some((op, level)) = found else { return Ok(None) };
+        let found = self.take(|token| {
+            operator(token).filter(|(_, level)| *level >= least && !token.ends_with('~'))
+        });
+        let Some((op, level)) = found else {
+            return Ok(None);
+        };
         let mut scalar = self.number()?;
         while let Some((inner, right)) = self.operation(level + 1)? {
             scalar = bonghwa_timeseries::float_op(inner, scalar, right);
@@ -91,14 +123,17 @@ impl Cursor<'_> {
         Ok(Some((op, scalar)))
     }
 
-    /// Parses a number. A duration is converted to seconds, because series hold durations in seconds.
+    /// Parses a number. A duration is converted to seconds, because series hold durations in
+    /// seconds.
     fn number(&mut self) -> Result<f64> {
         let sign = if self.eat("-") { -1.0 } else { 1.0 };
         let number = self.take(|token| match literal(token)?.0 {
             Value::Duration(nanos) => Some(nanos as f64 / 1e9),
             other => other.number(),
         });
-        number.map(|number| sign * number).ok_or_else(|| self.expected("a number"))
+        number
+            .map(|number| sign * number)
+            .ok_or_else(|| self.expected("a number"))
     }
 
     fn count(&mut self) -> Result<i64> {
@@ -115,40 +150,83 @@ impl Cursor<'_> {
     fn function(&mut self) -> Result<Metrics> {
         let one = Expr::Constant(Value::Int(1));
         let Some(mut function) = self.one_of(&FUNCTIONS) else {
-            let function = self.expect("compare").and_then(|()| self.in_parentheses(Self::compare))?;
-            let by = COMPARED.map(|field| (field.to_string(), self.position_of(field))).into();
-            return Ok(Metrics { function, value: one, by, after: Vec::new() });
+            let function = self
+                .expect("compare")
+                .and_then(|()| self.in_parentheses(Self::compare))?;
+            let by = COMPARED
+                .map(|field| (field.to_string(), self.position_of(field)))
+                .into();
+            return Ok(Metrics {
+                function,
+                value: one,
+                by,
+                after: Vec::new(),
+            });
         };
         let value = self.in_parentheses(|c| {
-            let value = if matches!(function, Function::Rate | Function::Count) { one } else { c.number_of_spans()? };
+            let value = if matches!(function, Function::Rate | Function::Count) {
+                one
+            } else {
+                c.number_of_spans()?
+            };
             if let Function::Quantiles(all) = &mut function {
                 *all = c.expect(",").and_then(|()| c.list(Self::number))?;
                 all.sort_by(f64::total_cmp);
                 all.dedup();
-                let are_valid = all.len() <= MAX_QUANTILES && all.iter().all(|p| (0.0..=1.0).contains(p));
-                c.require(are_valid, "name up to 10 quantiles between 0 and 1, such as .99")?;
+                let are_valid =
+                    all.len() <= MAX_QUANTILES && all.iter().all(|p| (0.0..=1.0).contains(p));
+                c.require(
+                    are_valid,
+                    "name up to 10 quantiles between 0 and 1, such as .99",
+                )?;
             }
             Ok(value)
         })?;
-        let by = if self.eat("by") { self.in_parentheses(|c| c.list(Self::field))? } else { Vec::new() };
-        Ok(Metrics { function, value, by: by.into_iter().map(|(name, at, _)| (name, at)).collect(), after: Vec::new() })
+        let by = if self.eat("by") {
+            self.in_parentheses(|c| c.list(Self::field))?
+        } else {
+            Vec::new()
+        };
+        Ok(Metrics {
+            function,
+            value,
+            by: by.into_iter().map(|(name, at, _)| (name, at)).collect(),
+            after: Vec::new(),
+        })
     }
 
     fn compare(&mut self) -> Result<Function> {
         let filter = self.filter()?;
-        let (top, time) = match (if self.eat(",") { self.list(Self::count)? } else { vec![10] })[..] {
+        let (top, time) = match (if self.eat(",") {
+            self.list(Self::count)?
+        } else {
+            vec![10]
+        })[..]
+        {
             [top] => (top, i64::MIN..=i64::MAX),
             [top, start, end] if start < end => (top, start..=end - 1),
-            _ => return Err(self.expected("a start and a later end in Unix nanoseconds, or neither")),
+            _ => {
+                return Err(
+                    self.expected("a start and a later end in Unix nanoseconds, or neither")
+                );
+            }
         };
-        Ok(Function::Compare { filter, top: top as usize, time })
+        Ok(Function::Compare {
+            filter,
+            top: top as usize,
+            time,
+        })
     }
 
-    /// Parses the hints in `with(...)`, and returns the requested number of exemplars. All other hints are ignored,
-    /// because results are always exact and sorted.
+    /// Parses the hints in `with(...)`, and returns the requested number of exemplars. All other
+    /// hints are ignored, because results are always exact and sorted.
     pub fn hints(&mut self) -> Result<Option<usize>> {
         let hint = |c: &mut Self| {
-            let name = c.take(|token| token.starts_with(char::is_alphabetic).then_some(token == "exemplars"));
+            let name = c.take(|token| {
+                token
+                    .starts_with(char::is_alphabetic)
+                    .then_some(token == "exemplars")
+            });
             let is_exemplars = name.ok_or_else(|| c.expected("the name of a hint"))?;
             c.expect("=")?;
             let count = match c.take(literal).map(|(value, _)| value) {
@@ -158,7 +236,11 @@ impl Cursor<'_> {
             };
             Ok(count.filter(|_| is_exemplars))
         };
-        let counts = if self.eat("with") { self.in_parentheses(|c| c.list(hint))? } else { Vec::new() };
+        let counts = if self.eat("with") {
+            self.in_parentheses(|c| c.list(hint))?
+        } else {
+            Vec::new()
+        };
         Ok(counts.into_iter().flatten().next())
     }
 }

@@ -32,7 +32,13 @@ impl Query {
         let mut cursor = Cursor::new(text)?;
         let ((pipeline, metrics), exemplars) = (cursor.query()?, cursor.hints()?);
         cursor.end()?;
-        Ok(Query { fields: cursor.fields, exemplars, text: text.into(), pipeline, metrics })
+        Ok(Query {
+            fields: cursor.fields,
+            exemplars,
+            text: text.into(),
+            pipeline,
+            metrics,
+        })
     }
 
     /// Returns whether the query has a metrics function such as `rate()`.

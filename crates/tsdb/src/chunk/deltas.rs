@@ -42,7 +42,8 @@ impl Xor {
         self.advance(bits, prefix)
     }
 
-    /// Reads a change. The prefix is 0 for no change, 1 for the previous window, and 2 for a new window.
+    /// Reads a change. The prefix is 0 for no change, 1 for the previous window, and 2 for a new
+    /// window.
     pub fn advance(&mut self, bits: &mut Bits, prefix: usize) -> Result<()> {
         if prefix == 2 {
             self.leading = bits.take(5)? as u32;
@@ -50,7 +51,9 @@ impl Xor {
                 0 => 64,
                 width => width as u32,
             };
-            self.trailing = (64 - self.leading).checked_sub(width).ok_or(Error::Damaged("a float has over 64 bits"))?;
+            self.trailing = (64 - self.leading)
+                .checked_sub(width)
+                .ok_or(Error::Damaged("a float has over 64 bits"))?;
         }
         if prefix > 0 {
             self.bits ^= bits.take(64 - self.leading - self.trailing)? << self.trailing;

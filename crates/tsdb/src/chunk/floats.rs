@@ -20,7 +20,11 @@ pub(super) fn xor(bits: &mut Bits, mut emit: impl FnMut(Point)) -> Result<()> {
             }
         }
         value.read(bits, number == 0)?;
-        emit(Point::Float(Sample { value: value.value(), timestamp: time.value, start_timestamp: 0 }));
+        emit(Point::Float(Sample {
+            value: value.value(),
+            timestamp: time.value,
+            start_timestamp: 0,
+        }));
     }
     Ok(())
 }
@@ -30,7 +34,8 @@ pub(super) fn xor2(bits: &mut Bits, mut emit: impl FnMut(Point)) -> Result<()> {
     let (mut time, mut value) = (DoubleDelta::default(), Xor::default());
     let (mut start_timestamp, mut start_distance) = (0, 0i64);
     for number in 0..count {
-        // A stale marker leaves `value` unchanged, because the next float is relative to the last real one.
+        // A stale marker leaves `value` unchanged, because the next float is relative to the last
+        // real one.
         let stale;
         if number == 0 {
             time.value = bits.varint()?;
@@ -41,7 +46,11 @@ pub(super) fn xor2(bits: &mut Bits, mut emit: impl FnMut(Point)) -> Result<()> {
                 start_timestamp = time.value.wrapping_sub(bits.varint()?);
             }
         } else {
-            let (change, prefix) = if number == 1 { (bits.uvarint()? as i64, bits.prefix(3)?) } else { control(bits)? };
+            let (change, prefix) = if number == 1 {
+                (bits.uvarint()? as i64, bits.prefix(3)?)
+            } else {
+                control(bits)?
+            };
             stale = prefix == STALE_PREFIX;
             if !stale {
                 value.advance(bits, prefix)?;
@@ -53,13 +62,22 @@ pub(super) fn xor2(bits: &mut Bits, mut emit: impl FnMut(Point)) -> Result<()> {
             }
             time.advance(change);
         }
-        let value = if stale { f64::from_bits(STALE) } else { value.value() };
-        emit(Point::Float(Sample { value, timestamp: time.value, start_timestamp }));
+        let value = if stale {
+            f64::from_bits(STALE)
+        } else {
+            value.value()
+        };
+        emit(Point::Float(Sample {
+            value,
+            timestamp: time.value,
+            start_timestamp,
+        }));
     }
     Ok(())
 }
 
-/// Reads the control bits of an XOR2 sample. Returns the change of the interval, and the prefix of the value.
+/// Reads the control bits of an XOR2 sample. Returns the change of the interval, and the prefix of
+/// the value.
 fn control(bits: &mut Bits) -> Result<(i64, usize)> {
     let width = match bits.prefix(5)? {
         0 => return Ok((0, 0)),

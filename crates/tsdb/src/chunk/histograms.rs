@@ -9,7 +9,8 @@ use crate::{Error, Histogram, Point, Result, Sample, Span};
 const CUSTOM_BUCKETS: i32 = -53;
 /// Marks a gauge, both in a chunk's flags and in the reset hint of remote write.
 const GAUGE: u64 = 3;
-/// The limit for buckets, spans and bounds. One bit can declare a bucket, so the chunk's size is no useful limit.
+/// The limit for buckets, spans and bounds. One bit can declare a bucket, so the chunk's size is no
+/// useful limit.
 const MAX_BUCKETS: u64 = 1 << 20;
 
 /// A count of observations, which is an integer or a float.
@@ -39,8 +40,16 @@ pub(super) fn decode<C: Count>(bits: &mut Bits, mut emit: impl FnMut(Point)) -> 
         return Ok(());
     }
     let layout = layout(bits)?;
-    let (positive, negative) = (buckets(&layout.positive_spans)?, buckets(&layout.negative_spans)?);
-    let mut counts = Counts { all: C::default(), zero: C::default(), positive, negative };
+    let (positive, negative) = (
+        buckets(&layout.positive_spans)?,
+        buckets(&layout.negative_spans)?,
+    );
+    let mut counts = Counts {
+        all: C::default(),
+        zero: C::default(),
+        positive,
+        negative,
+    };
     let (mut time, mut sum) = (DoubleDelta::default(), Xor::default());
     for number in 0..samples {
         let first = number == 0;
@@ -54,9 +63,17 @@ pub(super) fn decode<C: Count>(bits: &mut Bits, mut emit: impl FnMut(Point)) -> 
             }
         }
         if sum.bits == STALE {
-            emit(Point::Float(Sample { value: sum.value(), timestamp: time.value, start_timestamp: 0 }));
+            emit(Point::Float(Sample {
+                value: sum.value(),
+                timestamp: time.value,
+                start_timestamp: 0,
+            }));
         } else {
-            let mut histogram = Histogram { timestamp: time.value, sum: sum.value(), ..layout.clone() };
+            let mut histogram = Histogram {
+                timestamp: time.value,
+                sum: sum.value(),
+                ..layout.clone()
+            };
             C::fill(&counts, &mut histogram);
             emit(Point::Histogram(histogram.into()));
         }
@@ -66,16 +83,25 @@ pub(super) fn decode<C: Count>(bits: &mut Bits, mut emit: impl FnMut(Point)) -> 
 
 /// Reads the fields that all histograms of the chunk share.
 fn layout(bits: &mut Bits) -> Result<Histogram> {
-    // The other flags say whether a counter was reset since the previous chunk. An overlapping block can make them
-    // wrong, so queries find resets from the counts.
-    let reset_hint = if bits.take(8)? >> 6 == GAUGE { GAUGE as i32 } else { 0 };
+    // The other flags say whether a counter was reset since the previous chunk. An overlapping
+    // block can make them wrong, so queries find resets from the counts.
+    let reset_hint = if bits.take(8)? >> 6 == GAUGE {
+        GAUGE as i32
+    } else {
+        0
+    };
     let zero_threshold = match bits.take(8)? {
         0 => 0.0,
         255 => bits.float()?,
         exponent => 2f64.powi(exponent as i32 - 244),
     };
     let schema = bits.varbit()? as i32;
-    let span = |bits: &mut Bits| Ok(Span { length: bits.uvarbit()? as u32, offset: bits.varbit()? as i32 });
+    let span = |bits: &mut Bits| {
+        Ok(Span {
+            length: bits.uvarbit()? as u32,
+            offset: bits.varbit()? as i32,
+        })
+    };
     let bound = |bits: &mut Bits| match bits.uvarbit()? {
         0 => bits.float(),
         thousandths => Ok((thousandths - 1) as f64 / 1000.0),
@@ -86,7 +112,11 @@ fn layout(bits: &mut Bits) -> Result<Histogram> {
         schema,
         positive_spans: list(bits, span)?,
         negative_spans: list(bits, span)?,
-        custom_values: if schema == CUSTOM_BUCKETS { list(bits, bound)? } else { Vec::new() },
+        custom_values: if schema == CUSTOM_BUCKETS {
+            list(bits, bound)?
+        } else {
+            Vec::new()
+        },
         ..Histogram::default()
     })
 }
@@ -101,7 +131,11 @@ fn buckets<C: Count>(spans: &[Span]) -> Result<Vec<C>> {
 }
 
 fn limited(count: u64) -> Result<u64> {
-    if count > MAX_BUCKETS { Err(Error::Damaged("a histogram has over a million buckets")) } else { Ok(count) }
+    if count > MAX_BUCKETS {
+        Err(Error::Damaged("a histogram has over a million buckets"))
+    } else {
+        Ok(count)
+    }
 }
 
 fn read_integer(integer: &mut DoubleDelta, bits: &mut Bits, first: bool) -> Result<()> {

@@ -19,7 +19,10 @@ pub fn decode(chunk: &[u8], emit: impl FnMut(Point)) -> Result<()> {
         3 => histograms::decode::<deltas::Xor>(bits, emit),
         4 => floats::xor2(bits, emit),
         // Prometheus may still change these formats without changing their numbers.
-        encoding @ (5 | 6) => Err(Error::Unsupported("the experimental histogram encoding", encoding)),
+        encoding @ (5 | 6) => Err(Error::Unsupported(
+            "the experimental histogram encoding",
+            encoding,
+        )),
         encoding => Err(Error::Unsupported("chunk encoding", encoding)),
     }
 }

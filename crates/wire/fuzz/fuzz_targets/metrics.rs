@@ -5,4 +5,8 @@ mod check;
 use bonghwa_model::Signal;
 use libfuzzer_sys::fuzz_target;
 
-fuzz_target!(|data: &[u8]| check::check(bonghwa_wire::decode(Signal::Metrics, data, &check::options())));
+fuzz_target!(|data: &[u8]| check::check(bonghwa_wire::decode(
+    Signal::Metrics,
+    data,
+    &check::options()
+)));

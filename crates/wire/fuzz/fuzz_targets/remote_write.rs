@@ -7,7 +7,11 @@ use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|data: &[u8]| {
     if let Some((version, body)) = data.split_first() {
-        let version = if version % 2 == 0 { Version::V1 } else { Version::V2 };
+        let version = if version % 2 == 0 {
+            Version::V1
+        } else {
+            Version::V2
+        };
         match decode(version, body, &check::options()) {
             Ok(received) => {
                 let taken = received.written.samples + received.written.histograms;

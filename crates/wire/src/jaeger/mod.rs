@@ -21,9 +21,11 @@ pub fn decode_protobuf(body: &[u8], options: &DecodeOptions) -> Result<Decoded, 
 pub fn decode_thrift(body: &[u8], options: &DecodeOptions) -> Result<Decoded, WireError> {
     let mut request = Request::new(&thrift::TERMS, options);
     thrift::read(body, &mut request).map_err(|fault| match fault.into_error(body) {
-        WireError::Malformed { path, offset, detail } => {
-            WireError::Thrift(format!("{path} {detail} (byte {offset} of the request)"))
-        }
+        WireError::Malformed {
+            path,
+            offset,
+            detail,
+        } => WireError::Thrift(format!("{path} {detail} (byte {offset} of the request)")),
         other => other,
     })?;
     request.decode()
@@ -31,6 +33,14 @@ pub fn decode_thrift(body: &[u8], options: &DecodeOptions) -> Result<Decoded, Wi
 
 /// Returns whether a Content-Type header names Thrift's binary protocol.
 pub fn is_thrift(content_type: &str) -> bool {
-    let name = content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
-    matches!(&*name, "application/x-thrift" | "application/vnd.apache.thrift.binary")
+    let name = content_type
+        .split(';')
+        .next()
+        .unwrap_or_default()
+        .trim()
+        .to_ascii_lowercase();
+    matches!(
+        &*name,
+        "application/x-thrift" | "application/vnd.apache.thrift.binary"
+    )
 }

@@ -7,8 +7,13 @@ use crate::fault::Result;
 use crate::schema::{Field, Kind, Message, messages};
 use crate::translate::{Budget, Request, Span, Tags, Terms, Value, text, trace_id, within};
 
-pub(super) static TERMS: Terms =
-    Terms { trace_id: "trace_id", span_id: "span_id", start: "start_time", events: "logs", time_unit: "a Unix time" };
+pub(super) static TERMS: Terms = Terms {
+    trace_id: "trace_id",
+    span_id: "span_id",
+    start: "start_time",
+    events: "logs",
+    time_unit: "a Unix time",
+};
 
 messages! {
     post_spans {
@@ -73,7 +78,10 @@ fn read_batch(bytes: &[u8], request: &mut Request<'_>) -> Result<()> {
     let mut c = Cursor::new(bytes, &batch::MESSAGE);
     while c.more() {
         match c.tag()? {
-            batch::process => request.resource = within(&mut c, |bytes| read_process(bytes, request.budget.options))?,
+            batch::process => {
+                request.resource =
+                    within(&mut c, |bytes| read_process(bytes, request.budget.options))?
+            }
             batch::spans => {
                 let span = read_span(c.bytes()?, &mut request.budget);
                 request.add(span)?;
@@ -155,7 +163,8 @@ fn read_log(bytes: &[u8], span: &mut Span<'_>, options: &DecodeOptions) -> Resul
 }
 
 fn read_tag<'a>(bytes: &'a [u8], tags: &mut Tags<'a>, options: &DecodeOptions) -> Result<()> {
-    let (mut key, mut kind, mut string, mut boolean, mut int, mut double, mut binary) = Default::default();
+    let (mut key, mut kind, mut string, mut boolean, mut int, mut double, mut binary) =
+        Default::default();
     let mut c = Cursor::new(bytes, &tag::MESSAGE);
     while c.more() {
         match c.tag()? {
@@ -191,5 +200,7 @@ fn read_time(bytes: &[u8]) -> Result<i64> {
             _ => c.skip()?,
         }
     }
-    Ok(seconds.saturating_mul(1_000_000_000).saturating_add(nanos.into()))
+    Ok(seconds
+        .saturating_mul(1_000_000_000)
+        .saturating_add(nanos.into()))
 }

@@ -14,9 +14,10 @@ pub(super) struct Reference {
 
 /// Encodes a process as an OTLP `Resource`.
 pub(super) fn resource<'a>(service: &'a str, mut tags: Tags<'a>) -> Vec<u8> {
-    for (from, to, prefix) in
-        [("hostname", "host.name", ""), ("jaeger.version", "opencensus.exporterversion", "Jaeger-")]
-    {
+    for (from, to, prefix) in [
+        ("hostname", "host.name", ""),
+        ("jaeger.version", "opencensus.exporterversion", "Jaeger-"),
+    ] {
         if tags.get(to).is_none()
             && let Some(value) = tags.take(from)
         {
@@ -36,31 +37,54 @@ pub(super) fn add_log(span: &mut Span<'_>, time: i64, mut fields: Tags<'_>) {
 pub(super) fn finish<'a>(mut span: Span<'a>, mut references: Vec<Reference>) -> Span<'a> {
     references.retain(|reference| reference.span_id != 0);
     if span.parent_id == 0 {
-        let in_trace = references.iter().filter(|reference| reference.trace_id == span.trace_id);
-        span.parent_id = in_trace.min_by_key(|reference| reference.follows).map_or(0, |parent| parent.span_id);
+        let in_trace = references
+            .iter()
+            .filter(|reference| reference.trace_id == span.trace_id);
+        span.parent_id = in_trace
+            .min_by_key(|reference| reference.follows)
+            .map_or(0, |parent| parent.span_id);
     }
-    for Reference { trace_id, span_id, follows } in references {
+    for Reference {
+        trace_id,
+        span_id,
+        follows,
+    } in references
+    {
         if follows || (trace_id, span_id) != (span.trace_id, span.parent_id) {
             let kind = Value::Text(if follows { "follows_from" } else { "child_of" }.into());
-            span.link(trace_id, span_id, "", &Tags(vec![("opentracing.ref_type".into(), kind)]), 0);
+            span.link(
+                trace_id,
+                span_id,
+                "",
+                &Tags(vec![("opentracing.ref_type".into(), kind)]),
+                0,
+            );
         }
     }
     span.take_kind_and_status();
-    let has_error =
-        span.tags.get("error").is_some_and(|error| [Value::Bool(true), Value::Text("true".into())].contains(error));
+    let has_error = span
+        .tags
+        .get("error")
+        .is_some_and(|error| [Value::Bool(true), Value::Text("true".into())].contains(error));
     if has_error {
         span.tags.remove("error");
     }
     if has_error || (span.status.is_none() && is_http_failure(&span)) {
         span.status = Some(Status::Error);
-        span.status_message = span.status_message.or_else(|| span.tags.text("http.status_message"));
+        span.status_message = span
+            .status_message
+            .or_else(|| span.tags.text("http.status_message"));
     }
     span
 }
 
 /// Builds the error for a tag whose type Jaeger does not define.
 pub(super) fn unknown_type(key: &str, number: i64) -> Box<Fault> {
-    Fault::rejected(Reason::MissingValue, format!("[{key:.100}]"), format!("has the value type {number}: use 0 to 4"))
+    Fault::rejected(
+        Reason::MissingValue,
+        format!("[{key:.100}]"),
+        format!("has the value type {number}: use 0 to 4"),
+    )
 }
 
 fn is_http_failure(span: &Span<'_>) -> bool {

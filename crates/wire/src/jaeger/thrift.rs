@@ -1,4 +1,5 @@
-//! Reads the structs of `jaeger.thrift`. A field with an unknown id or an unexpected type is skipped.
+//! Reads the structs of `jaeger.thrift`. A field with an unknown id or an unexpected type is
+//! skipped.
 
 use super::span::{Reference, add_log, finish, resource, unknown_type};
 use super::thrift_reader::{BOOL, DOUBLE, I32, I64, LIST, Reader, STRING, STRUCT};
@@ -19,7 +20,10 @@ pub(super) fn read(body: &[u8], request: &mut Request<'_>) -> Result<()> {
     let (r, mut has_spans) = (&mut Reader(body), false);
     while let Some(field) = r.field()? {
         match field {
-            (1, STRUCT) => request.resource = process(r, request.budget.options).map_err(|f| f.under("process"))?,
+            (1, STRUCT) => {
+                request.resource =
+                    process(r, request.budget.options).map_err(|f| f.under("process"))?
+            }
             (2, LIST) => {
                 has_spans = true;
                 spans(r, request)?;
@@ -53,7 +57,8 @@ fn spans(r: &mut Reader<'_>, request: &mut Request<'_>) -> Result<()> {
         let start = r.clone();
         let mut span = span(r, &mut request.budget);
         if span.as_ref().is_err_and(|fault| fault.is_rejection()) {
-            // A struct has no length prefix. To find the next span, skip the rejected one from its start.
+            // A struct has no length prefix. To find the next span, skip the rejected one from its
+            // start.
             *r = start;
             span = r.skip(STRUCT).and(span);
         }
@@ -78,7 +83,9 @@ fn span<'a>(r: &mut Reader<'a>, budget: &mut Budget<'_>) -> Result<Span<'a>> {
             (8, I64) => span.start = time(r, "startTime")?,
             (9, I64) => span.duration = time(r, "duration")?,
             (10, LIST) => r.each("tags", |r| tag(r, &mut span.tags, options))?,
-            (11, LIST) => r.each("logs", |r| budget.spend().and_then(|()| log(r, &mut span, options)))?,
+            (11, LIST) => r.each("logs", |r| {
+                budget.spend().and_then(|()| log(r, &mut span, options))
+            })?,
             (_, kind) => r.skip(kind)?,
         }
     }
@@ -113,7 +120,8 @@ fn log(r: &mut Reader<'_>, span: &mut Span<'_>, options: &DecodeOptions) -> Resu
 }
 
 fn tag<'a>(r: &mut Reader<'a>, tags: &mut Tags<'a>, options: &DecodeOptions) -> Result<()> {
-    let (mut key, mut kind, mut text, mut double, mut boolean, mut long, mut binary) = Default::default();
+    let (mut key, mut kind, mut text, mut double, mut boolean, mut long, mut binary) =
+        Default::default();
     while let Some(field) = r.field()? {
         match field {
             (1, STRING) => key = string(r, "key")?,

@@ -1,4 +1,5 @@
-//! Reads Thrift's binary protocol. It allocates nothing, so a false length in a request costs no memory.
+//! Reads Thrift's binary protocol. It allocates nothing, so a false length in a request costs no
+//! memory.
 
 use crate::fault::{Fault, Result};
 
@@ -37,13 +38,21 @@ impl<'a> Reader<'a> {
     pub fn list(&mut self) -> Result<usize> {
         match (self.array()?, self.length()?) {
             ([STRUCT], length) | (_, length @ 0) => Ok(length),
-            ([kind], _) => Err(self.malformed(format!("is a list of type {kind}, but must be a list of structs"))),
+            ([kind], _) => Err(self.malformed(format!(
+                "is a list of type {kind}, but must be a list of structs"
+            ))),
         }
     }
 
     /// Calls `read` for each struct of the list `name`.
-    pub fn each(&mut self, name: &str, mut read: impl FnMut(&mut Self) -> Result<()>) -> Result<()> {
-        self.list().and_then(|length| (0..length).try_for_each(|_| read(self))).map_err(|fault| fault.under(name))
+    pub fn each(
+        &mut self,
+        name: &str,
+        mut read: impl FnMut(&mut Self) -> Result<()>,
+    ) -> Result<()> {
+        self.list()
+            .and_then(|length| (0..length).try_for_each(|_| read(self)))
+            .map_err(|fault| fault.under(name))
     }
 
     pub fn i32(&mut self) -> Result<i32> {
@@ -68,7 +77,10 @@ impl<'a> Reader<'a> {
 
     /// Reads `N` bytes.
     pub fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
-        let (bytes, rest) = self.0.split_first_chunk().ok_or_else(|| self.malformed("is cut short"))?;
+        let (bytes, rest) = self
+            .0
+            .split_first_chunk()
+            .ok_or_else(|| self.malformed("is cut short"))?;
         self.0 = rest;
         Ok(*bytes)
     }
@@ -109,13 +121,21 @@ impl<'a> Reader<'a> {
     /// Skips a collection in which each item has `N` values.
     fn skip_items<const N: usize>(&mut self, depth: usize) -> Result<()> {
         let kinds = self.array::<N>()?;
-        (0..self.length()?).flat_map(|_| kinds).try_for_each(|kind| self.skip_at(kind, depth))
+        (0..self.length()?)
+            .flat_map(|_| kinds)
+            .try_for_each(|kind| self.skip_at(kind, depth))
     }
 
     /// Reads a number of bytes or items. Each item needs at least one byte.
     fn length(&mut self) -> Result<usize> {
         let (length, left) = (self.i32()?, self.0.len());
-        let possible = usize::try_from(length).ok().filter(|length| *length <= left);
-        possible.ok_or_else(|| self.malformed(format!("announces a length of {length}, but {left} bytes are left")))
+        let possible = usize::try_from(length)
+            .ok()
+            .filter(|length| *length <= left);
+        possible.ok_or_else(|| {
+            self.malformed(format!(
+                "announces a length of {length}, but {left} bytes are left"
+            ))
+        })
     }
 }

@@ -16,28 +16,47 @@ const SERVICES: &str = "service_name service app application app_name name app_k
 
 /// Returns the attribute that a label stands for.
 pub(super) fn attribute(label: &str) -> &str {
-    let spelled = |attribute: &&str| attribute.bytes().map(|b| if b == b'.' { b'_' } else { b }).eq(label.bytes());
+    let spelled = |attribute: &&str| {
+        attribute
+            .bytes()
+            .map(|b| if b == b'.' { b'_' } else { b })
+            .eq(label.bytes())
+    };
     ATTRIBUTES.split(' ').find(spelled).unwrap_or(label)
 }
 
-/// Returns whether a resource attribute is a stream label: its key has no dot, or Loki makes it a label by default.
+/// Returns whether a resource attribute is a stream label: its key has no dot, or Loki makes it a
+/// label by default.
 pub fn is_stream_label(key: &str) -> bool {
     !key.contains('.') || ATTRIBUTES.split(' ').any(|known| known == key)
 }
 
 /// Returns the service of a stream.
 pub(super) fn service(labels: &Pairs) -> &str {
-    let value = |name| labels.iter().find(|(label, value)| label == name && !value.is_empty());
-    SERVICES.split(' ').find_map(value).map_or("unknown_service", |(_, value)| value)
+    let value = |name| {
+        labels
+            .iter()
+            .find(|(label, value)| label == name && !value.is_empty())
+    };
+    SERVICES
+        .split(' ')
+        .find_map(value)
+        .map_or("unknown_service", |(_, value)| value)
 }
 
 /// Parses stream labels of the form `{name="value", ...}`.
 pub(super) fn parse(text: &str) -> Option<Pairs> {
-    let mut rest = text.trim().strip_prefix('{')?.strip_suffix('}')?.trim_start();
+    let mut rest = text
+        .trim()
+        .strip_prefix('{')?
+        .strip_suffix('}')?
+        .trim_start();
     let mut labels = Pairs::new();
     while !rest.is_empty() {
         let (name, after) = unquote(rest).or_else(|| {
-            let end = rest.find(|c: char| !c.is_alphanumeric() && !"_.:".contains(c)).filter(|end| *end > 0)?;
+            let end = rest
+                .find(|c: char| !c.is_alphanumeric() && !"_.:".contains(c))
+                .filter(|end| *end > 0)?;
             Some((rest[..end].to_owned(), &rest[end..]))
         })?;
         let (value, after) = unquote(after.trim_start().strip_prefix('=')?.trim_start())?;
@@ -57,10 +76,23 @@ mod tests {
     #[test]
     fn labels_are_read_as_go_writes_them() {
         let read = parse(r#" { a = "x,}\"\n", "b c"="\u00e9\xc3\xa9\101봉", } "#).unwrap();
-        assert_eq!(read, [("a".into(), "x,}\"\n".into()), ("b c".into(), "ééA봉".into())]);
-        for wrong in
-            ["", "a=\"b\"", "{a=b}", "{a=\"b}", "{=\"b\"}", "{a=\"b\" c=\"d\"}", r#"{a="\u봉화"}"#, "{a=~\"b\"}"]
-        {
+        assert_eq!(
+            read,
+            [
+                ("a".into(), "x,}\"\n".into()),
+                ("b c".into(), "ééA봉".into())
+            ]
+        );
+        for wrong in [
+            "",
+            "a=\"b\"",
+            "{a=b}",
+            "{a=\"b}",
+            "{=\"b\"}",
+            "{a=\"b\" c=\"d\"}",
+            r#"{a="\u봉화"}"#,
+            "{a=~\"b\"}",
+        ] {
             assert_eq!(parse(wrong), None, "{wrong}");
         }
     }

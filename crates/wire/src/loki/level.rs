@@ -5,7 +5,14 @@ use serde_json::Value;
 use super::Pairs;
 
 /// The keys that hold a log level. Upper and lower case are treated alike.
-pub const KEYS: [&str; 6] = ["detected_level", "level", "log.level", "severity", "lvl", "severity_text"];
+pub const KEYS: [&str; 6] = [
+    "detected_level",
+    "level",
+    "log.level",
+    "severity",
+    "lvl",
+    "severity_text",
+];
 /// In free text, only this many leading words are searched for a log level.
 const FIRST_WORDS: usize = 16;
 
@@ -32,7 +39,14 @@ pub fn named(word: &str) -> Option<Level> {
 
 /// Finds the log level in labels or structured metadata.
 pub(super) fn in_pairs(pairs: &Pairs) -> Option<Level> {
-    KEYS.iter().find_map(|key| named(&pairs.iter().find(|(name, _)| name.eq_ignore_ascii_case(key))?.1))
+    KEYS.iter().find_map(|key| {
+        named(
+            &pairs
+                .iter()
+                .find(|(name, _)| name.eq_ignore_ascii_case(key))?
+                .1,
+        )
+    })
 }
 
 /// Finds the log level in a line of JSON, logfmt or free text.
@@ -42,8 +56,13 @@ pub fn in_line(line: &str) -> Option<Level> {
     {
         return in_object(&json).or_else(|| json.as_object()?.values().find_map(in_object));
     }
-    let mut pairs = line.split_ascii_whitespace().filter_map(|word| word.split_once('='));
-    pairs.find(|(key, _)| is_key(key)).and_then(|(_, value)| named(value.trim_matches('"'))).or_else(|| in_text(line))
+    let mut pairs = line
+        .split_ascii_whitespace()
+        .filter_map(|word| word.split_once('='));
+    pairs
+        .find(|(key, _)| is_key(key))
+        .and_then(|(_, value)| named(value.trim_matches('"')))
+        .or_else(|| in_text(line))
 }
 
 fn is_key(name: &str) -> bool {
@@ -51,17 +70,23 @@ fn is_key(name: &str) -> bool {
 }
 
 fn in_object(json: &Value) -> Option<Level> {
-    json.as_object()?.iter().filter(|(key, _)| is_key(key)).find_map(|(_, value)| named(value.as_str()?))
+    json.as_object()?
+        .iter()
+        .filter(|(key, _)| is_key(key))
+        .find_map(|(_, value)| named(value.as_str()?))
 }
 
-/// Finds a log level written as `ERROR`, `[error]` or `error:`. A plain "error" in a sentence does not count, because
-/// it would raise an alarm.
+/// Finds a log level written as `ERROR`, `[error]` or `error:`. A plain "error" in a sentence does
+/// not count, because it would raise an alarm.
 fn in_text(line: &str) -> Option<Level> {
-    line.split([' ', '\t', '|']).filter(|word| !word.is_empty()).take(FIRST_WORDS).find_map(|word| {
-        let bare = word.trim_start_matches('[').split([']', ':']).next()?;
-        let stands_out = bare.len() < word.len() || !bare.contains(char::is_lowercase);
-        named(bare).filter(|_| stands_out)
-    })
+    line.split([' ', '\t', '|'])
+        .filter(|word| !word.is_empty())
+        .take(FIRST_WORDS)
+        .find_map(|word| {
+            let bare = word.trim_start_matches('[').split([']', ':']).next()?;
+            let stands_out = bare.len() < word.len() || !bare.contains(char::is_lowercase);
+            named(bare).filter(|_| stands_out)
+        })
 }
 
 #[cfg(test)]
@@ -82,7 +107,11 @@ mod tests {
             ("finished without error", 0),
             ("GET /error 200", 0),
         ] {
-            assert_eq!(in_line(line).map_or(0, |(_, number)| number), number, "{line}");
+            assert_eq!(
+                in_line(line).map_or(0, |(_, number)| number),
+                number,
+                "{line}"
+            );
         }
     }
 }

@@ -14,7 +14,8 @@ use crate::raw_json::items;
 use crate::schema::{Field, Kind, Message, messages};
 use crate::{Reason, WireError};
 
-/// The maximum size of a stream's labels, and of an entry's structured metadata. Loki has the same limit for metadata.
+/// The maximum size of a stream's labels, and of an entry's structured metadata. Loki has the same
+/// limit for metadata.
 const MAX_PAIRS_BYTES: usize = 64 << 10;
 
 messages! {
@@ -57,7 +58,10 @@ pub(super) fn protobuf(body: &[u8], request: &mut Request<'_>) -> Result<()> {
 
 fn protobuf_entry(bytes: &[u8]) -> Result<Entry<'_>> {
     let mut time = 0u64;
-    let mut c = Cursor::new(field(bytes, &entry::MESSAGE, entry::timestamp)?, &time::MESSAGE);
+    let mut c = Cursor::new(
+        field(bytes, &entry::MESSAGE, entry::timestamp)?,
+        &time::MESSAGE,
+    );
     while c.more() {
         match c.tag()? {
             time::seconds => time = time.saturating_add(c.varint()?.saturating_mul(1_000_000_000)),
@@ -67,16 +71,33 @@ fn protobuf_entry(bytes: &[u8]) -> Result<Entry<'_>> {
     }
     let line = field(bytes, &entry::MESSAGE, entry::line)?;
     if bytes.len() - line.len() > MAX_PAIRS_BYTES {
-        return Err(Fault::rejected(Reason::ValueTooLong, "structured_metadata", too_long()));
+        return Err(Fault::rejected(
+            Reason::ValueTooLong,
+            "structured_metadata",
+            too_long(),
+        ));
     }
     let mut metadata = Pairs::new();
-    fields(bytes, &entry::MESSAGE, entry::structured_metadata, |bytes| {
-        let text = |tag| field(bytes, &pair::MESSAGE, tag).map(|text| String::from_utf8_lossy(text).into_owned());
-        metadata.push((text(pair::name)?, text(pair::value)?));
-        Ok(())
-    })?;
-    // Replace invalid UTF-8 instead of rejecting the line. Agents send raw file contents, and Loki accepts them.
-    Ok(Entry { time, line: String::from_utf8_lossy(line), metadata })
+    fields(
+        bytes,
+        &entry::MESSAGE,
+        entry::structured_metadata,
+        |bytes| {
+            let text = |tag| {
+                field(bytes, &pair::MESSAGE, tag)
+                    .map(|text| String::from_utf8_lossy(text).into_owned())
+            };
+            metadata.push((text(pair::name)?, text(pair::value)?));
+            Ok(())
+        },
+    )?;
+    // Replace invalid UTF-8 instead of rejecting the line. Agents send raw file contents, and Loki
+    // accepts them.
+    Ok(Entry {
+        time,
+        line: String::from_utf8_lossy(line),
+        metadata,
+    })
 }
 
 /// Visits each value of a length-delimited field.
@@ -88,7 +109,11 @@ fn fields<'a>(
 ) -> Result<()> {
     let mut c = Cursor::new(bytes, message);
     while c.more() {
-        if c.tag()? == tag { visit(c.bytes()?).map_err(|fault| fault.under(c.name()))? } else { c.skip()? }
+        if c.tag()? == tag {
+            visit(c.bytes()?).map_err(|fault| fault.under(c.name()))?
+        } else {
+            c.skip()?
+        }
     }
     Ok(())
 }
@@ -107,8 +132,13 @@ fn too_long() -> String {
     format!("has more than {MAX_PAIRS_BYTES} bytes: put long values into the line")
 }
 
-/// Parses labels or metadata, and enforces their size limit. The caller puts the field's name before the error text.
-fn pairs(text: &[u8], form: &str, parse: fn(&str) -> Option<Pairs>) -> std::result::Result<Pairs, String> {
+/// Parses labels or metadata, and enforces their size limit. The caller puts the field's name
+/// before the error text.
+fn pairs(
+    text: &[u8],
+    form: &str,
+    parse: fn(&str) -> Option<Pairs>,
+) -> std::result::Result<Pairs, String> {
     if text.len() > MAX_PAIRS_BYTES {
         return Err(too_long());
     }
@@ -147,23 +177,49 @@ pub(super) fn json(body: &[u8], request: &mut Request<'_>) -> std::result::Resul
 
 fn json_entry(value: &RawValue) -> Result<Entry<'_>> {
     #[derive(Deserialize)]
-    struct Item<'a>(#[serde(borrow)] &'a RawValue, String, #[serde(borrow, default)] Option<&'a RawValue>);
+    struct Item<'a>(
+        #[serde(borrow)] &'a RawValue,
+        String,
+        #[serde(borrow, default)] Option<&'a RawValue>,
+    );
     let Item(time, line, metadata) = serde_json::from_str(value.get()).map_err(|_| {
-        let text = format!(r#"is `{:.100}`: write it as ["Unix nanoseconds", "line"]"#, value.get());
+        let text = format!(
+            r#"is `{:.100}`: write it as ["Unix nanoseconds", "line"]"#,
+            value.get()
+        );
         Fault::rejected(Reason::MissingValue, "", text)
     })?;
     let time = time.get().trim_matches('"').parse().map_err(|_| {
-        Fault::rejected(Reason::InvalidTimestamp, "timestamp", format!("is {:.40}: send Unix nanoseconds", time.get()))
+        Fault::rejected(
+            Reason::InvalidTimestamp,
+            "timestamp",
+            format!("is {:.40}: send Unix nanoseconds", time.get()),
+        )
     })?;
-    let metadata =
-        json_pairs(metadata).map_err(|text| Fault::rejected(Reason::InvalidLabel, "structured_metadata", text))?;
-    Ok(Entry { time, line: line.into(), metadata })
+    let metadata = json_pairs(metadata)
+        .map_err(|text| Fault::rejected(Reason::InvalidLabel, "structured_metadata", text))?;
+    Ok(Entry {
+        time,
+        line: line.into(),
+        metadata,
+    })
 }
 
 fn json_pairs(object: Option<&RawValue>) -> std::result::Result<Pairs, String> {
-    pairs(object.map_or("{}", RawValue::get).as_bytes(), r#"{"name": "value"}"#, |text| {
-        let object: BTreeMap<String, &RawValue> = serde_json::from_str(text).ok()?;
-        let as_text = |value: &RawValue| serde_json::from_str(value.get()).unwrap_or_else(|_| value.get().to_owned());
-        Some(object.into_iter().map(|(name, value)| (name, as_text(value))).collect())
-    })
+    pairs(
+        object.map_or("{}", RawValue::get).as_bytes(),
+        r#"{"name": "value"}"#,
+        |text| {
+            let object: BTreeMap<String, &RawValue> = serde_json::from_str(text).ok()?;
+            let as_text = |value: &RawValue| {
+                serde_json::from_str(value.get()).unwrap_or_else(|_| value.get().to_owned())
+            };
+            Some(
+                object
+                    .into_iter()
+                    .map(|(name, value)| (name, as_text(value)))
+                    .collect(),
+            )
+        },
+    )
 }

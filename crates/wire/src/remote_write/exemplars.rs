@@ -1,5 +1,5 @@
-//! Collects the exemplars of a remote write request. They arrive separately from their samples, and are attached to
-//! them at the end of the request.
+//! Collects the exemplars of a remote write request. They arrive separately from their samples, and
+//! are attached to them at the end of the request.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -22,7 +22,8 @@ pub(crate) struct Exemplar<'a> {
     pub timestamp: i64,
 }
 
-/// A series that has exemplars. Its metric type is not known yet, so it has one hash for each possible type.
+/// A series that has exemplars. Its metric type is not known yet, so it has one hash for each
+/// possible type.
 struct Series {
     identities: [[u64; 2]; 3],
     labels: Range<usize>,
@@ -52,7 +53,8 @@ pub(crate) struct Exemplars {
     json: Vec<u8>,
 }
 
-/// Exemplars whose series has no sample in the request. They are stored in a separate row of the batch.
+/// Exemplars whose series has no sample in the request. They are stored in a separate row of the
+/// batch.
 pub(crate) struct Orphans {
     pub labels: Vec<u32>,
     pub time: i64,
@@ -87,14 +89,22 @@ impl Exemplars {
         let series = *self.numbers.entry(identities[0]).or_insert_with(|| {
             let first = self.labels.len();
             self.labels.extend_from_slice(labels);
-            self.series.push(Series { identities, labels: first..self.labels.len() });
+            self.series.push(Series {
+                identities,
+                labels: first..self.labels.len(),
+            });
             self.series.len() - 1
         });
-        self.pending.push(Pending { series, time, json: start..self.json.len() });
+        self.pending.push(Pending {
+            series,
+            time,
+            json: start..self.json.len(),
+        });
         Ok(())
     }
 
-    /// Attaches exemplars to the samples in `batch`. Returns the exemplars of series that have no sample.
+    /// Attaches exemplars to the samples in `batch`. Returns the exemplars of series that have no
+    /// sample.
     pub fn attach(&self, batch: &mut MetricBatch) -> Vec<Orphans> {
         if self.pending.is_empty() {
             return Vec::new();
@@ -111,7 +121,10 @@ impl Exemplars {
         let mut by_row: Vec<_> = by_row.into_iter().collect();
         by_row.sort_unstable_by_key(|(row, _)| *row);
         for (row, list) in by_row {
-            batch.exemplars[row] = batch.common.arena.push_with(|out| self.write_list(out, &list));
+            batch.exemplars[row] = batch
+                .common
+                .arena
+                .push_with(|out| self.write_list(out, &list));
         }
         let mut orphans: Vec<_> = orphans.into_iter().collect();
         orphans.sort_unstable_by_key(|(series, _)| *series);
@@ -119,12 +132,17 @@ impl Exemplars {
             let mut json = Vec::new();
             self.write_list(&mut json, &list);
             let labels = self.labels[self.series[series].labels.clone()].to_vec();
-            Orphans { labels, time: list.iter().map(|p| p.time).min().unwrap_or_default(), json }
+            Orphans {
+                labels,
+                time: list.iter().map(|p| p.time).min().unwrap_or_default(),
+                json,
+            }
         };
         orphans.into_iter().map(orphan).collect()
     }
 
-    /// Lists the samples of each series that has exemplars. Each list holds pairs of time and row, sorted by time.
+    /// Lists the samples of each series that has exemplars. Each list holds pairs of time and row,
+    /// sorted by time.
     fn rows(&self, batch: &MetricBatch) -> Vec<Vec<(i64, usize)>> {
         let mut wanted: HashMap<[u64; 2], usize, foldhash::fast::RandomState> = HashMap::default();
         for (number, series) in self.series.iter().enumerate() {
@@ -163,11 +181,20 @@ fn place(rows: &[(i64, usize)], time: i64) -> Place {
     }
 }
 
-fn write(out: &mut Vec<u8>, exemplar: &Exemplar<'_>, time: i64, options: &DecodeOptions) -> Result<()> {
+fn write(
+    out: &mut Vec<u8>,
+    exemplar: &Exemplar<'_>,
+    time: i64,
+    options: &DecodeOptions,
+) -> Result<()> {
     if exemplar.labels.len() > options.attributes.count {
         return Err(too_many(&options.attributes).under("labels"));
     }
-    let bytes = exemplar.labels.iter().map(|(name, value)| name.len() + value.len()).sum();
+    let bytes = exemplar
+        .labels
+        .iter()
+        .map(|(name, value)| name.len() + value.len())
+        .sum();
     if bytes > options.attributes.value_bytes {
         return Err(value_too_long(bytes, &options.attributes).under("labels"));
     }
@@ -186,8 +213,11 @@ fn write(out: &mut Vec<u8>, exemplar: &Exemplar<'_>, time: i64, options: &Decode
     }
     let mut id = |name: &str, digits: usize| {
         let is_digit = |b: u8| b.is_ascii_digit() || (b'a'..=b'f').contains(&b);
-        let fits = |v: &str| v.len() == digits && v.bytes().all(is_digit) && v.bytes().any(|b| b != b'0');
-        let at = labels.iter().position(|(known, value)| *known == name && fits(value))?;
+        let fits =
+            |v: &str| v.len() == digits && v.bytes().all(is_digit) && v.bytes().any(|b| b != b'0');
+        let at = labels
+            .iter()
+            .position(|(known, value)| *known == name && fits(value))?;
         Some(labels.remove(at).1)
     };
     let (trace_id, span_id) = (id("trace_id", 32), id("span_id", 16));

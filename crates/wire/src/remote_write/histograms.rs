@@ -1,4 +1,5 @@
-//! Decodes Prometheus' native histograms, and converts their sparse buckets to the dense lists that Bonghwa stores.
+//! Decodes Prometheus' native histograms, and converts their sparse buckets to the dense lists that
+//! Bonghwa stores.
 
 use bonghwa_model::json;
 use bonghwa_model::metrics::{MetricRow, MetricType, PointKind};
@@ -14,7 +15,8 @@ use crate::schema::packed;
 
 /// The value of `schema` that marks a native histogram with custom bucket bounds.
 const CUSTOM_BOUNDS: i32 = -53;
-/// The range of histogram resolutions (schemas) that queries support. Prometheus reserves the highest ones.
+/// The range of histogram resolutions (schemas) that queries support. Prometheus reserves the
+/// highest ones.
 const EXPONENTIAL: std::ops::RangeInclusive<i32> = COARSEST_SCHEMA..=52;
 
 const NEGATIVE_DELTAS: u32 = packed(histogram::negative_deltas);
@@ -56,8 +58,8 @@ impl Default for Count {
 /// The positive or the negative buckets of a native histogram.
 #[derive(Default)]
 struct Side {
-    /// The runs of consecutive buckets, as pairs of offset and length. The first offset is a bucket index. Each later
-    /// offset is the gap after the previous run.
+    /// The runs of consecutive buckets, as pairs of offset and length. The first offset is a bucket
+    /// index. Each later offset is the gap after the previous run.
     spans: Vec<(i32, u64)>,
     /// For integer histograms: each bucket's count minus the previous bucket's count.
     deltas: Vec<i64>,
@@ -94,7 +96,10 @@ impl Side {
     }
 
     fn longest(&self) -> usize {
-        self.spans.len().max(self.deltas.len()).max(self.counts.len())
+        self.spans
+            .len()
+            .max(self.deltas.len())
+            .max(self.counts.len())
     }
 
     fn integers(&self) -> Result<Vec<u64>> {
@@ -115,16 +120,27 @@ impl Side {
 
     /// Expands sparse buckets to a dense list, and fills the gaps with zeros.
     fn spread<T: Copy + Default>(&self, counts: &[T], limit: usize) -> Result<Buckets<T>> {
-        let announced = self.spans.iter().fold(0u64, |sum, (_, length)| sum.saturating_add(*length));
+        let announced = self
+            .spans
+            .iter()
+            .fold(0u64, |sum, (_, length)| sum.saturating_add(*length));
         if announced != counts.len() as u64 {
-            let text = format!("have {announced} buckets where {} counts are sent: send as many", counts.len());
+            let text = format!(
+                "have {announced} buckets where {} counts are sent: send as many",
+                counts.len()
+            );
             return Err(invalid("spans", text));
         }
-        let mut buckets = Buckets { first: 0, counts: Vec::new() };
+        let mut buckets = Buckets {
+            first: 0,
+            counts: Vec::new(),
+        };
         let (mut index, mut left) = (0i64, counts);
         for (at, (offset, length)) in self.spans.iter().enumerate() {
             if at > 0 && *offset < 0 {
-                let text = format!("is {offset}: only the first span may begin below zero; sort the spans");
+                let text = format!(
+                    "is {offset}: only the first span may begin below zero; sort the spans"
+                );
                 return Err(invalid(format!("spans[{at}].offset"), text));
             }
             index += i64::from(*offset);
@@ -135,12 +151,19 @@ impl Side {
                 buckets.first = index;
             }
             let gap = index - buckets.first - buckets.counts.len() as i64;
-            // The cast is safe, because the length was already checked against the number of buckets.
+            // The cast is safe, because the length was already checked against the number of
+            // buckets.
             let length = *length as usize;
             if gap as u64 + (buckets.counts.len() + length) as u64 > limit as u64 {
-                return Err(too_many("spans", "buckets, gaps between them included", limit));
+                return Err(too_many(
+                    "spans",
+                    "buckets, gaps between them included",
+                    limit,
+                ));
             }
-            buckets.counts.resize(buckets.counts.len() + gap as usize, T::default());
+            buckets
+                .counts
+                .resize(buckets.counts.len() + gap as usize, T::default());
             let (taken, rest) = left.split_at(length);
             buckets.counts.extend_from_slice(taken);
             left = rest;
@@ -176,8 +199,14 @@ impl Histogram {
                 histogram::zero_threshold => self.zero_threshold = c.double()?,
                 histogram::zero_count_int => self.zero_count = Count::Int(c.varint()?),
                 histogram::zero_count_float => self.zero_count = Count::Float(c.double()?),
-                histogram::negative_spans => self.negative.span(c.bytes()?).map_err(|f| f.under("negative_spans"))?,
-                histogram::positive_spans => self.positive.span(c.bytes()?).map_err(|f| f.under("positive_spans"))?,
+                histogram::negative_spans => self
+                    .negative
+                    .span(c.bytes()?)
+                    .map_err(|f| f.under("negative_spans"))?,
+                histogram::positive_spans => self
+                    .positive
+                    .span(c.bytes()?)
+                    .map_err(|f| f.under("positive_spans"))?,
                 histogram::negative_deltas => self.negative.deltas.push(zigzag(c.varint()?)),
                 histogram::positive_deltas => self.positive.deltas.push(zigzag(c.varint()?)),
                 histogram::negative_counts => self.negative.counts.push(c.double()?),
@@ -185,24 +214,43 @@ impl Histogram {
                 histogram::custom_values => self.custom_values.push(c.double()?),
                 NEGATIVE_DELTAS => deltas(&mut self.negative.deltas, c.bytes()?, limit)?,
                 POSITIVE_DELTAS => deltas(&mut self.positive.deltas, c.bytes()?, limit)?,
-                NEGATIVE_COUNTS => self.negative.counts.extend(eights(&mut c)?.map(f64::from_le_bytes)),
-                POSITIVE_COUNTS => self.positive.counts.extend(eights(&mut c)?.map(f64::from_le_bytes)),
-                CUSTOM_VALUES => self.custom_values.extend(eights(&mut c)?.map(f64::from_le_bytes)),
+                NEGATIVE_COUNTS => self
+                    .negative
+                    .counts
+                    .extend(eights(&mut c)?.map(f64::from_le_bytes)),
+                POSITIVE_COUNTS => self
+                    .positive
+                    .counts
+                    .extend(eights(&mut c)?.map(f64::from_le_bytes)),
+                CUSTOM_VALUES => self
+                    .custom_values
+                    .extend(eights(&mut c)?.map(f64::from_le_bytes)),
                 histogram::reset_hint => self.reset_hint = c.varint()?,
                 histogram::timestamp => self.timestamp = c.varint()? as i64,
                 histogram::start_timestamp => self.start = c.varint()? as i64,
                 _ => c.skip()?,
             }
-            if self.negative.longest().max(self.positive.longest()).max(self.custom_values.len()) > limit {
+            if self
+                .negative
+                .longest()
+                .max(self.positive.longest())
+                .max(self.custom_values.len())
+                > limit
+            {
                 return Err(too_many("buckets", "entries in a list", limit));
             }
         }
         Ok(())
     }
 
-    /// Converts the histogram to a metric type and a row. Writes the buckets as JSON into the batch's text buffer.
+    /// Converts the histogram to a metric type and a row. Writes the buckets as JSON into the
+    /// batch's text buffer.
     pub fn take(&self, arena: &mut Arena, limit: usize) -> Result<(MetricType, MetricRow)> {
-        let row = MetricRow { point_kind: PointKind::Distribution, sum: self.sum, ..Default::default() };
+        let row = MetricRow {
+            point_kind: PointKind::Distribution,
+            sum: self.sum,
+            ..Default::default()
+        };
         match self.count {
             Count::Int(count) => {
                 let zero = match self.zero_count {
@@ -211,8 +259,16 @@ impl Histogram {
                 };
                 let sides = self.sides(|side| side.spread(&side.integers()?, limit))?;
                 self.adds_up(count, zero, &sides)?;
-                let (kind, buckets) = self.write(arena, zero, sides, |out, v| json::write_u64(out, *v))?;
-                Ok((kind, MetricRow { count, buckets, ..row }))
+                let (kind, buckets) =
+                    self.write(arena, zero, sides, |out, v| json::write_u64(out, *v))?;
+                Ok((
+                    kind,
+                    MetricRow {
+                        count,
+                        buckets,
+                        ..row
+                    },
+                ))
             }
             Count::Float(count) => {
                 let zero = match self.zero_count {
@@ -226,9 +282,18 @@ impl Histogram {
                     }
                 }
                 let sides = self.sides(|side| side.spread(side.floats()?, limit))?;
-                let (kind, buckets) = self.write(arena, zero, sides, |out, v| json::write_f64(out, *v))?;
-                // The cast may saturate. Nothing is lost, because the buckets' JSON holds the exact counts.
-                Ok((kind, MetricRow { count: count as u64, buckets, ..row }))
+                let (kind, buckets) =
+                    self.write(arena, zero, sides, |out, v| json::write_f64(out, *v))?;
+                // The cast may saturate. Nothing is lost, because the buckets' JSON holds the exact
+                // counts.
+                Ok((
+                    kind,
+                    MetricRow {
+                        count: count as u64,
+                        buckets,
+                        ..row
+                    },
+                ))
             }
         }
     }
@@ -240,14 +305,17 @@ impl Histogram {
         Ok([positive, negative])
     }
 
-    /// Checks that the buckets add up to the total count, as Prometheus requires. NaN observations are in no bucket.
+    /// Checks that the buckets add up to the total count, as Prometheus requires. NaN observations
+    /// are in no bucket.
     fn adds_up(&self, count: u64, zero: u64, sides: &[Buckets<u64>; 2]) -> Result<()> {
         let buckets = sides.iter().flat_map(|side| &side.counts);
         let in_buckets = buckets.fold(zero, |sum, bucket| sum.saturating_add(*bucket));
         if in_buckets == count || (self.sum.is_nan() && in_buckets < count) {
             return Ok(());
         }
-        let text = format!("is {count} where the buckets have {in_buckets}: send a count that is their sum");
+        let text = format!(
+            "is {count} where the buckets have {in_buckets}: send a count that is their sum"
+        );
         Err(invalid("count_int", text))
     }
 
@@ -260,7 +328,10 @@ impl Histogram {
     ) -> Result<(MetricType, Ref)> {
         if self.schema == CUSTOM_BOUNDS {
             if zero != T::default() || !negative.counts.is_empty() {
-                return Err(invalid("schema", "is -53, whose histograms have no zero bucket and no negative ones"));
+                return Err(invalid(
+                    "schema",
+                    "is -53, whose histograms have no zero bucket and no negative ones",
+                ));
             }
             let counts = self.custom(positive)?;
             let buckets = arena.push_with(|out| {
@@ -283,7 +354,11 @@ impl Histogram {
         check_threshold(self.zero_threshold)?;
         let side = |out: &mut Vec<u8>, buckets: &Buckets<T>| {
             // Subtract one, because Prometheus' bucket n is OpenTelemetry's bucket n - 1.
-            let offset = if buckets.counts.is_empty() { 0 } else { buckets.first - 1 };
+            let offset = if buckets.counts.is_empty() {
+                0
+            } else {
+                buckets.first - 1
+            };
             out.extend_from_slice(b"{\"offset\":");
             json::write_i64(out, offset);
             out.extend_from_slice(b",\"counts\":");
@@ -310,10 +385,19 @@ impl Histogram {
     fn custom<T: Copy + Default>(&self, sent: Buckets<T>) -> Result<Vec<T>> {
         let bounds = &self.custom_values;
         if let Some(at) = bounds.iter().position(|bound| !bound.is_finite()) {
-            return Err(invalid(format!("custom_values[{at}]"), format!("is {}: a bound is a number", bounds[at])));
+            return Err(invalid(
+                format!("custom_values[{at}]"),
+                format!("is {}: a bound is a number", bounds[at]),
+            ));
         }
-        if let Some(at) = bounds.windows(2).position(|w| !matches!(w, [a, b] if a < b)) {
-            let text = format!("is {}, not above the bound before it: sort the bounds", bounds[at + 1]);
+        if let Some(at) = bounds
+            .windows(2)
+            .position(|w| !matches!(w, [a, b] if a < b))
+        {
+            let text = format!(
+                "is {}, not above the bound before it: sort the bounds",
+                bounds[at + 1]
+            );
             return Err(invalid(format!("custom_values[{}]", at + 1), text));
         }
         let mut counts = vec![T::default(); bounds.len() + 1];
@@ -324,16 +408,24 @@ impl Histogram {
         match place {
             Some(place) => place.copy_from_slice(&sent.counts),
             None => {
-                let text = format!("has buckets outside of the {} that custom_values make", bounds.len() + 1);
+                let text = format!(
+                    "has buckets outside of the {} that custom_values make",
+                    bounds.len() + 1
+                );
                 return Err(invalid("positive_spans", text));
             }
         }
         Ok(counts)
     }
 
-    /// Writes the reset hint and the float count, which only Prometheus has, and closes the JSON object.
+    /// Writes the reset hint and the float count, which only Prometheus has, and closes the JSON
+    /// object.
     fn write_rest(&self, out: &mut Vec<u8>) {
-        if let Some(hint) = RESET_HINTS.iter().skip(1).nth((self.reset_hint as usize).wrapping_sub(1)) {
+        if let Some(hint) = RESET_HINTS
+            .iter()
+            .skip(1)
+            .nth((self.reset_hint as usize).wrapping_sub(1))
+        {
             out.extend_from_slice(b",\"reset_hint\":\"");
             out.extend_from_slice(hint.as_bytes());
             out.push(b'"');
@@ -368,7 +460,10 @@ fn invalid(field: impl Into<String>, text: impl Into<String>) -> Box<Fault> {
 
 #[cold]
 fn negative(field: String, count: impl std::fmt::Display) -> Box<Fault> {
-    invalid(field, format!("makes a count of {count}: counts are not negative"))
+    invalid(
+        field,
+        format!("makes a count of {count}: counts are not negative"),
+    )
 }
 
 /// Returns whether a value is a valid count: finite, not negative, and not NaN.
@@ -378,10 +473,16 @@ fn is_count(value: f64) -> bool {
 
 #[cold]
 fn no_count(field: impl Into<String>, value: f64) -> Box<Fault> {
-    invalid(field, format!("is {value}: a count is a number that is not negative, and has an end"))
+    invalid(
+        field,
+        format!("is {value}: a count is a number that is not negative, and has an end"),
+    )
 }
 
 #[cold]
 fn mixed(field: &str, value: impl std::fmt::Display) -> Box<Fault> {
-    invalid(field, format!("is {value}: a histogram's counts are all integers or all floats"))
+    invalid(
+        field,
+        format!("is {value}: a histogram's counts are all integers or all floats"),
+    )
 }

@@ -1,5 +1,5 @@
-//! Decodes the labels of a remote write request. Each distinct label is validated, hashed and stored only once, even if
-//! many series have it.
+//! Decodes the labels of a remote write request. Each distinct label is validated, hashed and
+//! stored only once, even if many series have it.
 
 use bonghwa_model::batch::Common;
 use bonghwa_model::heartbeat::SOURCE_LABEL;
@@ -20,16 +20,19 @@ pub(crate) enum Role {
     Name,
     /// The label `job`. It is stored as an attribute, and also gives the service's name.
     Job,
-    /// The label `instance`. It is stored as an attribute, and also identifies the service's instance.
+    /// The label `instance`. It is stored as an attribute, and also identifies the service's
+    /// instance.
     Instance,
     /// The label has no special meaning, and is stored as an attribute.
     Attribute,
-    /// The label names a high-availability group of Prometheus servers. It is also stored as an attribute.
+    /// The label names a high-availability group of Prometheus servers. It is also stored as an
+    /// attribute.
     Cluster,
-    /// The label names one server in a high-availability group. It is a normal attribute if the cluster label is
-    /// missing.
+    /// The label names one server in a high-availability group. It is a normal attribute if the
+    /// cluster label is missing.
     Replica,
-    /// The label `bonghwa_source`, which marks heartbeats. Clients must not send it on the metric `up`.
+    /// The label `bonghwa_source`, which marks heartbeats. Clients must not send it on the metric
+    /// `up`.
     Source,
     /// The value is empty, so the label is ignored.
     Empty,
@@ -38,9 +41,11 @@ pub(crate) enum Role {
 /// A label's name and value, shared by all series of the request that have this label.
 pub(crate) struct Label<'a> {
     pub role: Role,
-    /// The index of the label's name among the batch's keys. Set only if the label is stored as an attribute.
+    /// The index of the label's name among the batch's keys. Set only if the label is stored as an
+    /// attribute.
     pub key: u32,
-    /// The location of the label's value in the batch. Set only if the label is stored as an attribute.
+    /// The location of the label's value in the batch. Set only if the label is stored as an
+    /// attribute.
     pub stored: Ref,
     /// If the label is an attribute, this is its contribution to the series hash.
     pub hash: u128,
@@ -65,10 +70,14 @@ impl<'a> Labels<'a> {
 
     /// Returns the index of the first `__name__` label among the given labels.
     pub fn metric_name(&self, numbers: &[u32]) -> Option<u32> {
-        numbers.iter().copied().find(|number| self.get(*number).role == Role::Name)
+        numbers
+            .iter()
+            .copied()
+            .find(|number| self.get(*number).role == Role::Name)
     }
 
-    /// Adds a new label and returns its index. If the batch already holds the label's value, `stored` points to it.
+    /// Adds a new label and returns its index. If the batch already holds the label's value,
+    /// `stored` points to it.
     pub fn add(
         &mut self,
         name: &'a [u8],
@@ -77,11 +86,19 @@ impl<'a> Labels<'a> {
         common: &mut Common,
         options: &DecodeOptions,
     ) -> Result<u32> {
-        // Limit the total text size. A small version 2 request can refer to the same long string many times.
+        // Limit the total text size. A small version 2 request can refer to the same long string
+        // many times.
         self.bytes += name.len() + value.len();
         if self.bytes > options.max_text_bytes {
-            let what = format!("a request whose distinct labels have {} bytes of text", self.bytes);
-            return Err(Fault::too_large(what, options.max_text_bytes, "max_text_bytes"));
+            let what = format!(
+                "a request whose distinct labels have {} bytes of text",
+                self.bytes
+            );
+            return Err(Fault::too_large(
+                what,
+                options.max_text_bytes,
+                "max_text_bytes",
+            ));
         }
         if name.is_empty() {
             let text = "has a label without a name: name it, or leave it out";
@@ -107,7 +124,14 @@ impl<'a> Labels<'a> {
                 _ => Role::Attribute,
             },
         };
-        let mut label = Label { role, key: 0, stored: Ref::EMPTY, hash: 0, name, value };
+        let mut label = Label {
+            role,
+            key: 0,
+            stored: Ref::EMPTY,
+            hash: 0,
+            name,
+            value,
+        };
         if !matches!(role, Role::Empty | Role::Name) {
             label.key = key(name, common, options)?;
             label.stored = stored.unwrap_or_else(|| common.arena.push(value.as_bytes()));
@@ -121,8 +145,14 @@ impl<'a> Labels<'a> {
     #[cold]
     pub fn shown(&self, numbers: &[u32]) -> String {
         const MOST: usize = 200;
-        let mut text = self.metric_name(numbers).map_or("", |name| self.get(name).value).to_owned();
-        let labels = numbers.iter().map(|n| self.get(*n)).filter(|label| label.role != Role::Name);
+        let mut text = self
+            .metric_name(numbers)
+            .map_or("", |name| self.get(name).value)
+            .to_owned();
+        let labels = numbers
+            .iter()
+            .map(|n| self.get(*n))
+            .filter(|label| label.role != Role::Name);
         for (i, label) in labels.enumerate() {
             text.push_str(if i == 0 { "{" } else { ", " });
             text.push_str(&format!("{}={:?}", label.name, label.value));
@@ -143,8 +173,12 @@ fn key(name: &str, common: &mut Common, options: &DecodeOptions) -> Result<u32> 
     }
     if common.keys.names().len() >= options.max_keys {
         let limit = options.max_keys;
-        let text = format!("is one name too many: a request may have {limit}; send smaller batches");
-        return Err(named(Fault::rejected(Reason::TooManyKeys, "", text), name.as_bytes()));
+        let text =
+            format!("is one name too many: a request may have {limit}; send smaller batches");
+        return Err(named(
+            Fault::rejected(Reason::TooManyKeys, "", text),
+            name.as_bytes(),
+        ));
     }
     Ok(common.keys.id(name))
 }
@@ -157,7 +191,12 @@ pub(crate) fn text(bytes: &[u8]) -> Result<&str> {
 
 #[cold]
 fn not_utf8(bytes: &[u8]) -> Box<Fault> {
-    let at = std::str::from_utf8(bytes).err().map_or(0, |e| e.valid_up_to());
-    let text = format!("is not UTF-8 from its byte {at} on ({}): send valid text", shown_hex(&bytes[at..]));
+    let at = std::str::from_utf8(bytes)
+        .err()
+        .map_or(0, |e| e.valid_up_to());
+    let text = format!(
+        "is not UTF-8 from its byte {at} on ({}): send valid text",
+        shown_hex(&bytes[at..])
+    );
     Fault::rejected(Reason::InvalidUtf8, "", text)
 }

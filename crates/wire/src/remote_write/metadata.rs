@@ -33,22 +33,35 @@ impl<'a> Families<'a> {
     pub fn add(&mut self, family: Family<'a>, options: &DecodeOptions) -> Result<()> {
         if family.name.is_empty() {
             let text = "is missing: name the metric family";
-            return Err(Fault::rejected(Reason::MissingName, "metric_family_name", text));
+            return Err(Fault::rejected(
+                Reason::MissingName,
+                "metric_family_name",
+                text,
+            ));
         }
         if !self.known.insert(family) {
             return Ok(());
         }
-        for (field, bytes) in [("metric_family_name", family.name), ("help", family.help), ("unit", family.unit)] {
+        for (field, bytes) in [
+            ("metric_family_name", family.name),
+            ("help", family.help),
+            ("unit", family.unit),
+        ] {
             if bytes.len() > options.attributes.value_bytes {
                 return Err(value_too_long(bytes.len(), &options.attributes).under(field));
             }
             text(bytes).map_err(|f| f.under(field))?;
-            // Limit the total text size. A small version 2 request can refer to the same long string many times.
+            // Limit the total text size. A small version 2 request can refer to the same long
+            // string many times.
             self.bytes += bytes.len();
         }
         if self.bytes > options.max_text_bytes {
             let what = format!("a request whose metadata has {} bytes of text", self.bytes);
-            return Err(Fault::too_large(what, options.max_text_bytes, "max_text_bytes"));
+            return Err(Fault::too_large(
+                what,
+                options.max_text_bytes,
+                "max_text_bytes",
+            ));
         }
         if self.list.len() >= options.max_records {
             let what = format!("a request with over {} metric families", self.list.len());
@@ -83,7 +96,11 @@ pub(crate) fn family_of(series: &str, metric_type: u64) -> &str {
         5 => &["_count", "_sum"],
         _ => &[],
     };
-    suffixes.iter().find_map(|suffix| series.strip_suffix(suffix)).filter(|name| !name.is_empty()).unwrap_or(series)
+    suffixes
+        .iter()
+        .find_map(|suffix| series.strip_suffix(suffix))
+        .filter(|name| !name.is_empty())
+        .unwrap_or(series)
 }
 
 /// Builds the rows that store metric metadata. `arrival` is in Unix nanoseconds.

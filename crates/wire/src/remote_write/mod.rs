@@ -1,9 +1,9 @@
-//! Decodes Prometheus' remote write 1.0 and 2.0 into a batch. [`bonghwa_model::prometheus`] defines how series are
-//! stored.
+//! Decodes Prometheus' remote write 1.0 and 2.0 into a batch. [`bonghwa_model::prometheus`] defines
+//! how series are stored.
 //!
-//! [`Version::parse`] finds the message type, and [`decode`] decodes the body. An invalid series is dropped, with a
-//! message that names the series and the field. The other series are kept. Labels are sorted if necessary, and empty
-//! ones are ignored.
+//! [`Version::parse`] finds the message type, and [`decode`] decodes the body. An invalid series is
+//! dropped, with a message that names the series and the field. The other series are kept. Labels
+//! are sorted if necessary, and empty ones are ignored.
 
 mod exemplars;
 mod histograms;
@@ -32,16 +32,26 @@ pub enum Version {
 }
 
 impl Version {
-    /// Reads a Content-Type header. A missing header or message name means version 1, because old clients send neither.
+    /// Reads a Content-Type header. A missing header or message name means version 1, because old
+    /// clients send neither.
     pub fn parse(header: &str) -> Result<Version, WireError> {
-        let unknown = || Err(WireError::UnsupportedMessage(header.chars().take(100).collect()));
+        let unknown = || {
+            Err(WireError::UnsupportedMessage(
+                header.chars().take(100).collect(),
+            ))
+        };
         let mut parts = header.split(';').map(str::trim);
         let name = parts.next().unwrap_or_default();
-        if !["", "application/x-protobuf"].iter().any(|known| name.eq_ignore_ascii_case(known)) {
+        if !["", "application/x-protobuf"]
+            .iter()
+            .any(|known| name.eq_ignore_ascii_case(known))
+        {
             return unknown();
         }
         for part in parts {
-            let Some((key, value)) = part.split_once('=') else { continue };
+            let Some((key, value)) = part.split_once('=') else {
+                continue;
+            };
             if !key.trim().eq_ignore_ascii_case("proto") {
                 continue;
             }
@@ -55,7 +65,8 @@ impl Version {
     }
 }
 
-/// Counts the accepted samples, histograms and exemplars. Remote write 2.0 reports these counts in its response.
+/// Counts the accepted samples, histograms and exemplars. Remote write 2.0 reports these counts in
+/// its response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Written {
     /// The number of accepted float samples.
@@ -73,10 +84,11 @@ pub struct Received {
     pub decoded: Decoded,
     /// The numbers of accepted samples, histograms and exemplars.
     pub written: Written,
-    /// The request's metric metadata. It is not part of the batch, because senders repeat it. [`metadata_batch`] builds
-    /// rows for the entries that should be stored.
+    /// The request's metric metadata. It is not part of the batch, because senders repeat it.
+    /// [`metadata_batch`] builds rows for the entries that should be stored.
     pub metadata: Vec<Metadata>,
-    /// The Prometheus server that sent the request, if the labels identify it. See [`crate::DecodeOptions::replicas`].
+    /// The Prometheus server that sent the request, if the labels identify it. See
+    /// [`crate::DecodeOptions::replicas`].
     pub replica: Option<Replica>,
 }
 
@@ -90,14 +102,20 @@ pub struct Replica {
 }
 
 /// Decodes a request.
-pub fn decode(version: Version, bytes: &[u8], options: &DecodeOptions) -> Result<Received, WireError> {
+pub fn decode(
+    version: Version,
+    bytes: &[u8],
+    options: &DecodeOptions,
+) -> Result<Received, WireError> {
     let mut sink = Sink::new(options);
     sink.reserve(bytes.len());
     let walked = match version {
         Version::V1 => v1::walk(bytes, &mut sink),
         Version::V2 => v2::walk(bytes, &mut sink),
     };
-    walked.and_then(|()| sink.finish()).map_err(|fault| fault.into_error(bytes))
+    walked
+        .and_then(|()| sink.finish())
+        .map_err(|fault| fault.into_error(bytes))
 }
 
 #[cfg(test)]
@@ -109,10 +127,22 @@ mod tests {
         for (header, expected) in [
             ("application/x-protobuf", Some(Version::V1)),
             ("", Some(Version::V1)),
-            ("application/x-protobuf;proto=prometheus.WriteRequest", Some(Version::V1)),
-            ("application/x-protobuf;proto=io.prometheus.write.v2.Request", Some(Version::V2)),
-            ("Application/X-Protobuf; charset=x; Proto=\"io.prometheus.write.v2.Request\"", Some(Version::V2)),
-            ("application/x-protobuf;proto=io.prometheus.write.v3.Request", None),
+            (
+                "application/x-protobuf;proto=prometheus.WriteRequest",
+                Some(Version::V1),
+            ),
+            (
+                "application/x-protobuf;proto=io.prometheus.write.v2.Request",
+                Some(Version::V2),
+            ),
+            (
+                "Application/X-Protobuf; charset=x; Proto=\"io.prometheus.write.v2.Request\"",
+                Some(Version::V2),
+            ),
+            (
+                "application/x-protobuf;proto=io.prometheus.write.v3.Request",
+                None,
+            ),
             ("application/x-protobuf;proto=", None),
             ("application/json", None),
             ("text/plain", None),
@@ -121,7 +151,10 @@ mod tests {
             assert_eq!(found.as_ref().ok(), expected.as_ref(), "{header}");
             if let Err(error) = found {
                 assert_eq!(error.status(), 415);
-                assert!(error.to_string().contains("prometheus.WriteRequest"), "{error}");
+                assert!(
+                    error.to_string().contains("prometheus.WriteRequest"),
+                    "{error}"
+                );
             }
         }
     }

@@ -1,5 +1,6 @@
-//! Lists the protobuf fields of `prometheus.WriteRequest` (remote write 1.0) and `io.prometheus.write.v2.Request`
-//! (2.0). It includes `created_timestamp` from the release candidates of 2.0.
+//! Lists the protobuf fields of `prometheus.WriteRequest` (remote write 1.0) and
+//! `io.prometheus.write.v2.Request` (2.0). It includes `created_timestamp` from the release
+//! candidates of 2.0.
 
 use crate::schema::{Field, Kind, Message, messages};
 

@@ -31,7 +31,8 @@ pub(crate) struct Items<'a> {
     pub samples: Vec<&'a [u8]>,
     pub histograms: Vec<&'a [u8]>,
     pub exemplars: Vec<&'a [u8]>,
-    /// The series' start time in milliseconds. It applies to samples and histograms without their own start time.
+    /// The series' start time in milliseconds. It applies to samples and histograms without their
+    /// own start time.
     pub start: i64,
 }
 
@@ -85,17 +86,20 @@ pub(crate) struct Sink<'a> {
     written: Written,
     times: Times,
     current: Current,
-    /// The sorted attribute keys of an earlier series. A series with the same keys in this order needs no sorting.
+    /// The sorted attribute keys of an earlier series. A series with the same keys in this order
+    /// needs no sorting.
     in_order: Vec<u32>,
     senders: Senders,
     metrics: HashMap<(u32, MetricType), u32, foldhash::fast::RandomState>,
     exemplars: Exemplars,
     histogram: Histogram,
-    /// The indexes of the cluster and replica labels, which identify the Prometheus server that sent the request.
+    /// The indexes of the cluster and replica labels, which identify the Prometheus server that
+    /// sent the request.
     replica: Option<(u32, u32)>,
 }
 
-/// The resources of a request. Each distinct pair of `job` and `instance` labels becomes one resource.
+/// The resources of a request. Each distinct pair of `job` and `instance` labels becomes one
+/// resource.
 #[derive(Default)]
 struct Senders {
     known: HashMap<(u32, u32), u32, foldhash::fast::RandomState>,
@@ -155,7 +159,9 @@ impl<'a> Sink<'a> {
             }
         }
         let resource = self.current.resource;
-        self.batch.common.close_group(resource, 0, self.batch.rows() as u32);
+        self.batch
+            .common
+            .close_group(resource, 0, self.batch.rows() as u32);
         for (at, bytes) in items.exemplars.iter().enumerate() {
             if let Err(fault) = self.exemplar(bytes, labels, &read) {
                 self.reject_one(fault.under(format!("exemplars[{at}]")), labels)?;
@@ -243,8 +249,8 @@ impl<'a> Sink<'a> {
         Ok(())
     }
 
-    /// Records which server of a high-availability group sent the series. If the series has no cluster label, the
-    /// replica label is stored as a normal label.
+    /// Records which server of a high-availability group sent the series. If the series has no
+    /// cluster label, the replica label is stored as a normal label.
     #[inline(never)]
     fn sent_by(&mut self, cluster: u32, replica: u32) -> Result<()> {
         if cluster == NONE {
@@ -259,7 +265,8 @@ impl<'a> Sink<'a> {
             Some(known) if known == (cluster, replica) => {}
             Some((known_cluster, known_replica)) => {
                 let value = |label: u32| self.labels.get(label).value;
-                if (value(known_cluster), value(known_replica)) != (value(cluster), value(replica)) {
+                if (value(known_cluster), value(known_replica)) != (value(cluster), value(replica))
+                {
                     let text = format!(
                         "name the replica {:?} of {:?}, and others of the request name {:?} of {:?}: send those of one \
                          replica at a time",
@@ -280,7 +287,12 @@ impl<'a> Sink<'a> {
     fn sort(&mut self) -> Result<()> {
         let names = self.batch.common.keys.names();
         let current = &mut self.current;
-        let mut entries: Vec<(u32, u64)> = current.keys.iter().copied().zip(current.values.iter().copied()).collect();
+        let mut entries: Vec<(u32, u64)> = current
+            .keys
+            .iter()
+            .copied()
+            .zip(current.values.iter().copied())
+            .collect();
         let name = |entry: &(u32, u64)| names[entry.0 as usize].as_str();
         if !entries.is_sorted_by_key(name) {
             entries.sort_by_key(name);
@@ -306,17 +318,36 @@ impl<'a> Sink<'a> {
                 let number = senders.hashes.len();
                 if number >= self.options.max_senders {
                     let what = format!("a request with over {number} distinct jobs and instances");
-                    return Err(Fault::too_large(what, self.options.max_senders, "max_senders"));
+                    return Err(Fault::too_large(
+                        what,
+                        self.options.max_senders,
+                        "max_senders",
+                    ));
                 }
-                let text = |label: u32| if label == NONE { "" } else { self.labels.get(label).value };
+                let text = |label: u32| {
+                    if label == NONE {
+                        ""
+                    } else {
+                        self.labels.get(label).value
+                    }
+                };
                 let (job_text, instance_text) = (text(job), text(instance));
                 senders.bytes += 2 * job_text.len() + instance_text.len();
                 if senders.bytes > self.options.max_text_bytes {
-                    let what = format!("a request whose jobs and instances have {} bytes of text", senders.bytes);
-                    return Err(Fault::too_large(what, self.options.max_text_bytes, "max_text_bytes"));
+                    let what = format!(
+                        "a request whose jobs and instances have {} bytes of text",
+                        senders.bytes
+                    );
+                    return Err(Fault::too_large(
+                        what,
+                        self.options.max_text_bytes,
+                        "max_text_bytes",
+                    ));
                 }
                 let resource = resource(job_text, instance_text, UNKNOWN_SERVICE);
-                senders.hashes.push(series::sender(&resource, &self.batch.common.scopes[0]));
+                senders
+                    .hashes
+                    .push(series::sender(&resource, &self.batch.common.scopes[0]));
                 self.batch.common.resources.push(resource);
                 senders.known.insert((job, instance), number as u32);
                 number as u32
@@ -329,10 +360,15 @@ impl<'a> Sink<'a> {
     /// Adds a row of the current series.
     #[inline(always)]
     fn push(&mut self, metric_type: MetricType, row: MetricRow) -> Result<()> {
-        let entries = self.batch.attributes.keys.len() + self.current.keys.len() + self.exemplars.entries();
+        let entries =
+            self.batch.attributes.keys.len() + self.current.keys.len() + self.exemplars.entries();
         if entries > self.options.max_entries {
             let what = format!("a request whose samples have {entries} or more labels");
-            return Err(Fault::too_large(what, self.options.max_entries, "max_entries"));
+            return Err(Fault::too_large(
+                what,
+                self.options.max_entries,
+                "max_entries",
+            ));
         }
         if self.batch.rows() >= self.options.max_records {
             return Err(too_many_records(self.options));
@@ -345,12 +381,16 @@ impl<'a> Sink<'a> {
         attributes.keys.extend_from_slice(&self.current.keys);
         attributes.kinds.extend_from_slice(&self.current.kinds);
         attributes.values.extend_from_slice(&self.current.values);
-        self.batch.push_row(MetricRow { metric, series: series::identity(hash, self.current.hash), ..row });
+        self.batch.push_row(MetricRow {
+            metric,
+            series: series::identity(hash, self.current.hash),
+            ..row
+        });
         Ok(())
     }
 
-    /// Looks up the metric with the current series' name and the given type. Returns its index in the batch, and its
-    /// hash.
+    /// Looks up the metric with the current series' name and the given type. Returns its index in
+    /// the batch, and its hash.
     #[inline(never)]
     fn metric(&mut self, metric_type: MetricType) -> (u32, u128) {
         let (name, resource) = (self.current.name, self.current.resource);
@@ -380,7 +420,13 @@ impl<'a> Sink<'a> {
         }
         let time = self.times.check(timestamp, "timestamp")?;
         let start_time = times::start(start);
-        let row = MetricRow { time, start_time, value, point_kind: PointKind::Double, ..Default::default() };
+        let row = MetricRow {
+            time,
+            start_time,
+            value,
+            point_kind: PointKind::Double,
+            ..Default::default()
+        };
         self.push(MetricType::Gauge, row)?;
         self.written.samples += 1;
         Ok(())
@@ -390,11 +436,22 @@ impl<'a> Sink<'a> {
         let limit = self.options.max_buckets;
         self.histogram.read(bytes, limit)?;
         let time = self.times.check(self.histogram.timestamp, "timestamp")?;
-        let start = if self.histogram.start == 0 { start } else { self.histogram.start };
+        let start = if self.histogram.start == 0 {
+            start
+        } else {
+            self.histogram.start
+        };
         let start_time = times::start(start);
         let (metric_type, row) = self.histogram.take(&mut self.batch.common.arena, limit)?;
         check_text(&self.batch.common, self.options)?;
-        self.push(metric_type, MetricRow { time, start_time, ..row })?;
+        self.push(
+            metric_type,
+            MetricRow {
+                time,
+                start_time,
+                ..row
+            },
+        )?;
         self.written.histograms += 1;
         Ok(())
     }
@@ -407,19 +464,33 @@ impl<'a> Sink<'a> {
     ) -> Result<()> {
         let exemplar = read(bytes)?;
         // An exemplar without a timestamp gets that of its sample.
-        let time = match (exemplar.timestamp, self.batch.time.last(), self.current.metric) {
+        let time = match (
+            exemplar.timestamp,
+            self.batch.time.last(),
+            self.current.metric,
+        ) {
             (0, Some(last), Some(_)) => *last,
             (millis, ..) => self.times.check(millis, "timestamp")?,
         };
         let sender = self.senders.hashes[self.current.resource as usize];
         let name = self.labels.get(self.current.name).value;
-        let types = [MetricType::Gauge, MetricType::ExponentialHistogram, MetricType::Histogram];
-        let identities = types.map(|t| series::identity(series::metric(sender, &metric(name, t)), self.current.hash));
-        self.exemplars.add(&exemplar, time, identities, labels, self.options)?;
+        let types = [
+            MetricType::Gauge,
+            MetricType::ExponentialHistogram,
+            MetricType::Histogram,
+        ];
+        let identities = types
+            .map(|t| series::identity(series::metric(sender, &metric(name, t)), self.current.hash));
+        self.exemplars
+            .add(&exemplar, time, identities, labels, self.options)?;
         let bytes = self.exemplars.bytes() + self.batch.common.arena.len();
         if bytes > self.options.max_text_bytes {
             let what = format!("a request that unpacks to {bytes} bytes of text");
-            return Err(Fault::too_large(what, self.options.max_text_bytes, "max_text_bytes"));
+            return Err(Fault::too_large(
+                what,
+                self.options.max_text_bytes,
+                "max_text_bytes",
+            ));
         }
         self.written.exemplars += 1;
         Ok(())
@@ -429,20 +500,31 @@ impl<'a> Sink<'a> {
     pub fn finish(mut self) -> Result<Received> {
         let exemplars = std::mem::take(&mut self.exemplars);
         for orphans in exemplars.attach(&mut self.batch) {
-            // These labels cannot be rejected, because they were validated when the exemplar was read.
+            // These labels cannot be rejected, because they were validated when the exemplar was
+            // read.
             self.open(&orphans.labels)?;
             let exemplars = self.batch.common.arena.push(&orphans.json);
-            let row = MetricRow { time: orphans.time, exemplars, point_kind: PointKind::None, ..Default::default() };
+            let row = MetricRow {
+                time: orphans.time,
+                exemplars,
+                point_kind: PointKind::None,
+                ..Default::default()
+            };
             self.push(MetricType::Gauge, row)?;
             let resource = self.current.resource;
-            self.batch.common.close_group(resource, 0, self.batch.rows() as u32);
+            self.batch
+                .common
+                .close_group(resource, 0, self.batch.rows() as u32);
         }
         check_text(&self.batch.common, self.options)?;
         // Free the unused capacity, because the batch stays in memory until it is flushed.
         self.batch.shrink_to_fit();
         let replica = self.replica.map(|(cluster, replica)| {
             let value = |label: u32| self.labels.get(label).value.to_owned();
-            Replica { cluster: value(cluster), name: value(replica) }
+            Replica {
+                cluster: value(cluster),
+                name: value(replica),
+            }
         });
         Ok(Received {
             replica,
@@ -460,22 +542,35 @@ impl<'a> Sink<'a> {
 
     /// Reserves space for a request of this size.
     pub fn reserve(&mut self, bytes: usize) {
-        self.batch.common.arena = Arena::with_capacity((bytes / 4).min(self.options.max_text_bytes));
+        self.batch.common.arena =
+            Arena::with_capacity((bytes / 4).min(self.options.max_text_bytes));
     }
 }
 
 /// Creates a metric that has only a name and a type. The caller infers the type from the samples.
 fn metric(name: &str, metric_type: MetricType) -> Metric {
-    Metric { name: name.to_owned(), metric_type, ..Default::default() }
+    Metric {
+        name: name.to_owned(),
+        metric_type,
+        ..Default::default()
+    }
 }
 
 #[cold]
 fn twice(name: &str) -> Box<Fault> {
-    Fault::rejected(Reason::DuplicateLabel, "labels", format!("have {name:?} twice: a label's name is unique"))
+    Fault::rejected(
+        Reason::DuplicateLabel,
+        "labels",
+        format!("have {name:?} twice: a label's name is unique"),
+    )
 }
 
 #[cold]
 fn too_many_records(options: &DecodeOptions) -> Box<Fault> {
     let limit = options.max_records;
-    Fault::too_large(format!("a request with over {limit} samples"), limit, "max_records")
+    Fault::too_large(
+        format!("a request with over {limit} samples"),
+        limit,
+        "max_records",
+    )
 }

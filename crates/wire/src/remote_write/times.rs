@@ -22,7 +22,10 @@ impl Times {
         Times {
             now: options.now_ns,
             max_future: options.max_future_ns,
-            earliest: options.max_age_ns.map_or(0, |age| options.now_ns.saturating_sub(age)).max(1),
+            earliest: options
+                .max_age_ns
+                .map_or(0, |age| options.now_ns.saturating_sub(age))
+                .max(1),
             latest: options.now_ns.saturating_add(options.max_future_ns),
         }
     }
@@ -44,7 +47,10 @@ impl Times {
         };
         let seconds = nanos.abs_diff(self.now) / 1_000_000_000;
         let (reason, text) = match nanos {
-            0 => (Reason::InvalidTimestamp, "is 0 or missing: send Unix milliseconds".to_owned()),
+            0 => (
+                Reason::InvalidTimestamp,
+                "is 0 or missing: send Unix milliseconds".to_owned(),
+            ),
             _ if nanos > self.latest => (
                 Reason::TooFarInFuture,
                 format!(
@@ -64,7 +70,8 @@ impl Times {
     }
 }
 
-/// Converts a start time to nanoseconds. A missing or impossible time gives 0, because the sample is useful without it.
+/// Converts a start time to nanoseconds. A missing or impossible time gives 0, because the sample
+/// is useful without it.
 #[inline(always)]
 pub(crate) fn start(millis: i64) -> i64 {
     millis.checked_mul(MILLI).unwrap_or(0).max(0)
@@ -79,6 +86,14 @@ fn any(millis: i64, field: &str) -> Result<i64> {
 
 #[cold]
 fn impossible(millis: i64, field: &str) -> Box<Fault> {
-    let when = if millis < 0 { "before 1970" } else { "beyond the year 2262" };
-    Fault::rejected(Reason::InvalidTimestamp, field, format!("is {millis}, {when}: send Unix milliseconds"))
+    let when = if millis < 0 {
+        "before 1970"
+    } else {
+        "beyond the year 2262"
+    };
+    Fault::rejected(
+        Reason::InvalidTimestamp,
+        field,
+        format!("is {millis}, {when}: send Unix milliseconds"),
+    )
 }

@@ -1,5 +1,5 @@
-//! Remote write 1.0: `prometheus.WriteRequest`. Every series carries its labels in full. Most labels repeat those of
-//! the previous series, so the decoder compares with those first.
+//! Remote write 1.0: `prometheus.WriteRequest`. Every series carries its labels in full. Most
+//! labels repeat those of the previous series, so the decoder compares with those first.
 
 use std::collections::HashMap;
 
@@ -11,7 +11,8 @@ use crate::any::too_many;
 use crate::cursor::Cursor;
 use crate::fault::{Fault, Result};
 
-/// Looks up a request's labels by their protobuf bytes, so that each distinct label is decoded only once.
+/// Looks up a request's labels by their protobuf bytes, so that each distinct label is decoded only
+/// once.
 #[derive(Default)]
 struct Labels<'a> {
     known: HashMap<&'a [u8], u32, foldhash::fast::RandomState>,
@@ -34,7 +35,8 @@ pub(crate) fn walk<'a>(bytes: &'a [u8], sink: &mut Sink<'a>) -> Result<()> {
                 sink.at += 1;
             }
             write_request::metadata => {
-                let taken = read_family(c.bytes()?).and_then(|family| sink.families.add(family, sink.options));
+                let taken = read_family(c.bytes()?)
+                    .and_then(|family| sink.families.add(family, sink.options));
                 if let Err(fault) = taken {
                     sink.reject_other(fault.under(format!("metadata[{families}]")))?;
                 }
@@ -46,7 +48,12 @@ pub(crate) fn walk<'a>(bytes: &'a [u8], sink: &mut Sink<'a>) -> Result<()> {
     Ok(())
 }
 
-fn read_series<'a>(bytes: &'a [u8], labels: &mut Labels<'a>, items: &mut Items<'a>, sink: &mut Sink<'a>) -> Result<()> {
+fn read_series<'a>(
+    bytes: &'a [u8],
+    labels: &mut Labels<'a>,
+    items: &mut Items<'a>,
+    sink: &mut Sink<'a>,
+) -> Result<()> {
     labels.current.clear();
     items.clear();
     let mut invalid: Option<Box<Fault>> = None;
@@ -94,7 +101,8 @@ impl<'a> Labels<'a> {
         Ok(())
     }
 
-    /// Looks up a label in the hash map. This slow path runs if the previous series had another label at this position.
+    /// Looks up a label in the hash map. This slow path runs if the previous series had another
+    /// label at this position.
     #[inline(never)]
     fn find(&mut self, bytes: &'a [u8], place: usize, sink: &mut Sink<'a>) -> Result<u32> {
         if place >= sink.options.labels.count {
@@ -104,14 +112,17 @@ impl<'a> Labels<'a> {
             Some(number) => *number,
             None => {
                 let (name, value) = read_label(bytes)?;
-                let number = sink.labels.add(name, value, None, &mut sink.batch.common, sink.options)?;
+                let number =
+                    sink.labels
+                        .add(name, value, None, &mut sink.batch.common, sink.options)?;
                 self.known.insert(bytes, number);
                 number
             }
         };
         match self.before.get_mut(place) {
             Some(entry) => *entry = (bytes, number),
-            // Labels are read in order, so appending caches this label at its position within the series.
+            // Labels are read in order, so appending caches this label at its position within the
+            // series.
             None => self.before.push((bytes, number)),
         }
         Ok(number)
@@ -136,7 +147,9 @@ fn read_exemplar(bytes: &[u8]) -> Result<Exemplar<'_>> {
     let mut c = Cursor::new(bytes, &exemplar_v1::MESSAGE);
     while c.more() {
         match c.tag()? {
-            exemplar_v1::labels => exemplar.labels.push(read_label(c.bytes()?).map_err(|f| f.under("labels"))?),
+            exemplar_v1::labels => exemplar
+                .labels
+                .push(read_label(c.bytes()?).map_err(|f| f.under("labels"))?),
             exemplar_v1::value => exemplar.value = c.double()?,
             exemplar_v1::timestamp => exemplar.timestamp = c.varint()? as i64,
             _ => c.skip()?,

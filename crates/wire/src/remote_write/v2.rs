@@ -1,5 +1,5 @@
-//! Remote write 2.0: `io.prometheus.write.v2.Request`. All strings are in one symbol table, and a label is a pair of
-//! indexes into it.
+//! Remote write 2.0: `io.prometheus.write.v2.Request`. All strings are in one symbol table, and a
+//! label is a pair of indexes into it.
 
 use std::collections::{HashMap, HashSet};
 
@@ -16,7 +16,8 @@ use crate::decoded::Reason;
 use crate::fault::{Fault, Result};
 use crate::schema::packed;
 
-/// The protobuf tag of `labels_refs` when a sender writes each number as a separate field, instead of a packed list.
+/// The protobuf tag of `labels_refs` when a sender writes each number as a separate field, instead
+/// of a packed list.
 const ONE_SERIES_REF: u32 = series_v2::labels_refs;
 const SERIES_REFS: u32 = packed(series_v2::labels_refs);
 const ONE_EXEMPLAR_REF: u32 = exemplar_v2::labels_refs;
@@ -35,7 +36,8 @@ struct Labels {
     before: Vec<(u64, u32)>,
     /// The labels of the current series.
     current: Vec<u32>,
-    /// Says where the batch stores each string of the symbol table. Empty for strings not yet stored as a label value.
+    /// Says where the batch stores each string of the symbol table. Empty for strings not yet
+    /// stored as a label value.
     stored: Vec<Ref>,
 }
 
@@ -51,7 +53,8 @@ struct Metadata {
 struct Walk<'a> {
     symbols: Symbols<'a>,
     labels: Labels,
-    /// The labels of the current series, as indexes into the symbol table. Names and values alternate.
+    /// The labels of the current series, as indexes into the symbol table. Names and values
+    /// alternate.
     refs: Vec<u64>,
     items: Items<'a>,
     /// The combinations of metric name and metadata that were already seen.
@@ -64,7 +67,10 @@ pub(crate) fn walk<'a>(bytes: &'a [u8], sink: &mut Sink<'a>) -> Result<()> {
     let stored = vec![Ref::EMPTY; symbols.texts.len()];
     let mut walk = Walk {
         symbols,
-        labels: Labels { stored, ..Default::default() },
+        labels: Labels {
+            stored,
+            ..Default::default()
+        },
         refs: Vec::new(),
         items: Items::default(),
         described: HashSet::default(),
@@ -105,9 +111,14 @@ impl<'a> Symbols<'a> {
     }
 
     fn get(&self, number: u64, field: &str) -> Result<&'a [u8]> {
-        let text = usize::try_from(number).ok().and_then(|number| self.texts.get(number));
+        let text = usize::try_from(number)
+            .ok()
+            .and_then(|number| self.texts.get(number));
         text.copied().ok_or_else(|| {
-            let text = format!("has {number} where there are {} symbols: send the symbol too", self.texts.len());
+            let text = format!(
+                "has {number} where there are {} symbols: send the symbol too",
+                self.texts.len()
+            );
             Fault::rejected(Reason::InvalidLabel, field, text)
         })
     }
@@ -126,7 +137,10 @@ impl<'a> Symbols<'a> {
             }
         }
         for pair in pairs(&refs)? {
-            exemplar.labels.push((self.get(pair[0], "labels_refs")?, self.get(pair[1], "labels_refs")?));
+            exemplar.labels.push((
+                self.get(pair[0], "labels_refs")?,
+                self.get(pair[1], "labels_refs")?,
+            ));
         }
         Ok(exemplar)
     }
@@ -138,7 +152,8 @@ impl<'a> Walk<'a> {
         self.items.clear();
         let mut metadata = Metadata::default();
         let under = |fault: Box<Fault>, at: usize| fault.under(format!("timeseries[{at}]"));
-        self.read(bytes, &mut metadata, sink.options).map_err(|f| under(f, sink.at))?;
+        self.read(bytes, &mut metadata, sink.options)
+            .map_err(|f| under(f, sink.at))?;
         if let Err(fault) = self.labels.read(&self.refs, &self.symbols, sink) {
             if !fault.is_rejection() {
                 return Err(under(fault, sink.at));
@@ -153,7 +168,12 @@ impl<'a> Walk<'a> {
         sink.take(labels, &self.items, |bytes| symbols.exemplar(bytes))
     }
 
-    fn read(&mut self, bytes: &'a [u8], metadata: &mut Metadata, options: &DecodeOptions) -> Result<()> {
+    fn read(
+        &mut self,
+        bytes: &'a [u8],
+        metadata: &mut Metadata,
+        options: &DecodeOptions,
+    ) -> Result<()> {
         let mut c = Cursor::new(bytes, &series_v2::MESSAGE);
         while c.more() {
             match c.tag()? {
@@ -179,19 +199,29 @@ fn describe<'a>(
     symbols: &Symbols<'a>,
     described: &mut HashSet<(u32, u64, u64, u64), foldhash::fast::RandomState>,
     labels: &[u32],
-    Metadata { metric_type, help, unit }: Metadata,
+    Metadata {
+        metric_type,
+        help,
+        unit,
+    }: Metadata,
     sink: &mut Sink<'a>,
 ) -> Result<()> {
     if (metric_type, help, unit) == (0, 0, 0) {
         return Ok(());
     }
-    let Some(label) = sink.labels.metric_name(labels) else { return Ok(()) };
+    let Some(label) = sink.labels.metric_name(labels) else {
+        return Ok(());
+    };
     if !described.insert((label, metric_type, help, unit)) {
         return Ok(());
     }
     let name = family_of(sink.labels.get(label).value, metric_type).as_bytes();
-    let family =
-        Family { name, metric_type, help: symbols.get(help, "help_ref")?, unit: symbols.get(unit, "unit_ref")? };
+    let family = Family {
+        name,
+        metric_type,
+        help: symbols.get(help, "help_ref")?,
+        unit: symbols.get(unit, "unit_ref")?,
+    };
     if metric_type == 0 && family.help.is_empty() && family.unit.is_empty() {
         return Ok(());
     }
@@ -199,24 +229,29 @@ fn describe<'a>(
 }
 
 impl Labels {
-    /// Looks up the labels of the current series. `refs` holds the symbol table indexes of their names and values.
+    /// Looks up the labels of the current series. `refs` holds the symbol table indexes of their
+    /// names and values.
     #[inline(always)]
     fn read<'a>(&mut self, refs: &[u64], symbols: &Symbols<'a>, sink: &mut Sink<'a>) -> Result<()> {
         self.current.clear();
         for [name, value] in pairs(refs)? {
             let place = self.current.len();
-            // Pack the indexes of the label's name and value into one lookup key. Valid indexes fit in 32 bits each.
+            // Pack the indexes of the label's name and value into one lookup key. Valid indexes fit
+            // in 32 bits each.
             let key = (name << 32) | (value & 0xffff_ffff);
             let number = match self.before.get(place) {
                 Some((known, number)) if *known == key && (name | value) >> 32 == 0 => *number,
-                _ => self.find(key, [*name, *value], symbols, sink).map_err(|f| f.under("labels_refs"))?,
+                _ => self
+                    .find(key, [*name, *value], symbols, sink)
+                    .map_err(|f| f.under("labels_refs"))?,
             };
             self.current.push(number);
         }
         Ok(())
     }
 
-    /// Looks up a label in the hash map. This slow path runs if the previous series had another label at this position.
+    /// Looks up a label in the hash map. This slow path runs if the previous series had another
+    /// label at this position.
     #[inline(never)]
     fn find<'a>(
         &mut self,
@@ -236,7 +271,13 @@ impl Labels {
                 // Indexing cannot panic, because `get` has already checked this index.
                 let slot = &mut self.stored[value as usize];
                 let stored = Some(*slot).filter(|stored| !stored.is_empty());
-                let number = sink.labels.add(name_text, value_text, stored, &mut sink.batch.common, sink.options)?;
+                let number = sink.labels.add(
+                    name_text,
+                    value_text,
+                    stored,
+                    &mut sink.batch.common,
+                    sink.options,
+                )?;
                 *slot = sink.labels.get(number).stored;
                 self.known.insert(key, number);
                 number
@@ -244,7 +285,8 @@ impl Labels {
         };
         match self.before.get_mut(place) {
             Some(entry) => *entry = (key, number),
-            // Labels are read in order, so appending caches this label at its position within the series.
+            // Labels are read in order, so appending caches this label at its position within the
+            // series.
             None => self.before.push((key, number)),
         }
         Ok(number)

@@ -1,5 +1,6 @@
-//! The service graph, as in Tempo's metrics generator: requests between two services, counted from the spans of both
-//! sides. [`find()`] extracts the sides from a batch, [`Waiting`] pairs them, and [`Settled`] counts:
+//! The service graph, as in Tempo's metrics generator: requests between two services, counted from
+//! the spans of both sides. [`find()`] extracts the sides from a batch, [`Waiting`] pairs them, and
+//! [`Settled`] counts:
 //!
 //! | Series | Measures, for each edge |
 //! |---|---|
@@ -8,10 +9,11 @@
 //! | [`SERVER`]`_bucket`, `_sum`, `_count` | seconds on the server, with the same buckets |
 //! | [`UNPAIRED`], [`DROPPED`] | spans that were not paired in time, and spans dropped before pairing |
 //!
-//! An edge consists of `client`, `server` and `connection_type`. The type is empty between two services,
-//! `messaging_system` between a producer and a consumer, `database` for a database call, and `virtual_node` if only one
-//! side sends spans. For the last two, the missing side gets the duration of the known side. For unpaired and dropped
-//! spans, one of the two names is empty. Each bucket has its newest trace as exemplar.
+//! An edge consists of `client`, `server` and `connection_type`. The type is empty between two
+//! services, `messaging_system` between a producer and a consumer, `database` for a database call,
+//! and `virtual_node` if only one side sends spans. For the last two, the missing side gets the
+//! duration of the known side. For unpaired and dropped spans, one of the two names is empty. Each
+//! bucket has its newest trace as exemplar.
 
 mod find;
 mod waiting;
@@ -35,9 +37,11 @@ pub const FAILED: &str = "traces_service_graph_request_failed_total";
 pub const SERVER: &str = "traces_service_graph_request_server_seconds";
 /// The histogram of request durations on the client, in seconds.
 pub const CLIENT: &str = "traces_service_graph_request_client_seconds";
-/// The metric that counts client or server spans for which the other span of the request did not arrive in time.
+/// The metric that counts client or server spans for which the other span of the request did not
+/// arrive in time.
 pub const UNPAIRED: &str = "traces_service_graph_unpaired_spans_total";
-/// The metric that counts spans that were dropped before pairing, for example because the buffer was full.
+/// The metric that counts spans that were dropped before pairing, for example because the buffer
+/// was full.
 pub const DROPPED: &str = "traces_service_graph_dropped_spans_total";
 
 /// The upper bounds of the duration buckets in milliseconds, without `+Inf`.
@@ -45,7 +49,9 @@ pub const BUCKET_MILLIS: &[u64] = BOUNDS.millis;
 const BUCKETS: usize = 9;
 const BOUNDS: Bounds<BUCKETS> = Bounds {
     millis: &[100, 200, 400, 800, 1600, 3200, 6400, 12800],
-    seconds: ["0.1", "0.2", "0.4", "0.8", "1.6", "3.2", "6.4", "12.8", "+Inf"],
+    seconds: [
+        "0.1", "0.2", "0.4", "0.8", "1.6", "3.2", "6.4", "12.8", "+Inf",
+    ],
 };
 
 /// Names of services and peers are truncated to this many bytes.
@@ -86,23 +92,34 @@ pub struct Half {
     pub time: i64,
     /// The service that sent the span.
     pub service: Arc<str>,
-    /// The name of the called service, according to the client span. It is used if that service sends no span.
+    /// The name of the called service, according to the client span. It is used if that service
+    /// sends no span.
     pub peer: Option<Arc<str>>,
 }
 
 impl Half {
     fn exemplar(&self) -> Exemplar {
-        Exemplar { time: self.time, nanos: self.nanos, trace_id: self.trace_id, span_id: self.span_id }
+        Exemplar {
+            time: self.time,
+            nanos: self.nanos,
+            trace_id: self.trace_id,
+            span_id: self.span_id,
+        }
     }
 
-    /// Returns the service graph edge for an unpaired client or server span. The unknown service gets an empty name.
+    /// Returns the service graph edge for an unpaired client or server span. The unknown service
+    /// gets an empty name.
     fn alone(&self) -> Edge {
         let (service, nobody) = (self.service.clone(), Arc::default());
         let (client, server) = match self.side {
             Side::Client => (service, nobody),
             Side::Server => (nobody, service),
         };
-        Edge { client, server, connection: Connection::between(self.messaging) }
+        Edge {
+            client,
+            server,
+            connection: Connection::between(self.messaging),
+        }
     }
 }
 
@@ -121,7 +138,11 @@ pub enum Connection {
 
 impl Connection {
     fn between(messaging: bool) -> Self {
-        if messaging { Connection::Messaging } else { Connection::Direct }
+        if messaging {
+            Connection::Messaging
+        } else {
+            Connection::Direct
+        }
     }
 
     /// Returns the value of `connection_type`.
@@ -135,7 +156,8 @@ impl Connection {
     }
 }
 
-/// An edge of the service graph: a client, a server and their type of connection. Requests are counted per edge.
+/// An edge of the service graph: a client, a server and their type of connection. Requests are
+/// counted per edge.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Edge {
     /// The calling service; empty if that is not known.
@@ -184,10 +206,30 @@ impl Counters for Counts {
         vec![
             described(REQUESTS, 1, "Requests between two services", ""),
             described(FAILED, 1, "Requests between two services that failed", ""),
-            described(CLIENT, 3, "Durations of requests as the client sees them", "seconds"),
-            described(SERVER, 3, "Durations of requests as the server sees them", "seconds"),
-            described(UNPAIRED, 1, "Spans of requests whose other side did not come in time", ""),
-            described(DROPPED, 1, "Spans of requests that were not paired, as there was no room", ""),
+            described(
+                CLIENT,
+                3,
+                "Durations of requests as the client sees them",
+                "seconds",
+            ),
+            described(
+                SERVER,
+                3,
+                "Durations of requests as the server sees them",
+                "seconds",
+            ),
+            described(
+                UNPAIRED,
+                1,
+                "Spans of requests whose other side did not come in time",
+                "",
+            ),
+            described(
+                DROPPED,
+                1,
+                "Spans of requests that were not paired, as there was no room",
+                "",
+            ),
         ]
     }
 
@@ -209,9 +251,17 @@ impl Counters for Counts {
     }
 
     fn write(&self, key: &Edge, series: &mut Series<'_>) {
-        let Edge { client, server, connection } = key;
+        let Edge {
+            client,
+            server,
+            connection,
+        } = key;
         let service = if client.is_empty() { server } else { client };
-        let labels = [("client", &**client), ("connection_type", connection.label()), ("server", server)];
+        let labels = [
+            ("client", &**client),
+            ("connection_type", connection.label()),
+            ("server", server),
+        ];
         series.of(service, &labels);
         if key.is_whole() {
             series.counter(0, self.calls() as f64);
@@ -225,7 +275,8 @@ impl Counters for Counts {
     }
 }
 
-/// The request counts for each pair of client and server. Spans that still wait to be paired are not included.
+/// The request counts for each pair of client and server. Spans that still wait to be paired are
+/// not included.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Settled(HashMap<Edge, Counts, FixedState>);
 
@@ -248,7 +299,11 @@ impl Settled {
     /// Counts a request whose client and server spans both arrived.
     fn paired(&mut self, client: &Half, server: &Half) {
         let connection = Connection::between(client.messaging || server.messaging);
-        let edge = Edge { client: client.service.clone(), server: server.service.clone(), connection };
+        let edge = Edge {
+            client: client.service.clone(),
+            server: server.service.clone(),
+            connection,
+        };
         self.request(edge, client, server);
     }
 
@@ -258,7 +313,15 @@ impl Settled {
             Side::Client => (half.service.clone(), other),
             Side::Server => (other, half.service.clone()),
         };
-        self.request(Edge { client, server, connection }, half, half);
+        self.request(
+            Edge {
+                client,
+                server,
+                connection,
+            },
+            half,
+            half,
+        );
     }
 
     fn request(&mut self, edge: Edge, client: &Half, server: &Half) {
@@ -302,15 +365,27 @@ mod tests {
         }
     }
 
-    /// Formats the counters of each edge as `client -> server (connection): requests, failed, client ms, server ms`. An
-    /// edge with an unknown server is formatted as `client -> : unpaired, dropped`.
+    /// Formats the counters of each edge as
+    /// `client -> server (connection): requests, failed, client ms, server ms`. An edge with an
+    /// unknown server is formatted as `client -> : unpaired, dropped`.
     pub(super) fn lines(settled: &Settled) -> Vec<String> {
         let line = |(edge, counts): (&Edge, &Counts)| {
-            let Edge { client, server, connection } = edge;
+            let Edge {
+                client,
+                server,
+                connection,
+            } = edge;
             let numbers = if edge.is_whole() {
-                let millis = [&counts.client, &counts.server].map(|one| one.nanos / u128::from(MILLI));
+                let millis =
+                    [&counts.client, &counts.server].map(|one| one.nanos / u128::from(MILLI));
                 assert_eq!(counts.client.count(), counts.server.count());
-                format!("{}, {}, {}, {}", counts.calls(), counts.failed, millis[0], millis[1])
+                format!(
+                    "{}, {}, {}, {}",
+                    counts.calls(),
+                    counts.failed,
+                    millis[0],
+                    millis[1]
+                )
             } else {
                 format!("{}, {}", counts.unpaired, counts.dropped)
             };
@@ -325,15 +400,31 @@ mod tests {
     fn edges_become_series() {
         let mut settled = Settled::default();
         let client = half(Side::Client, "shop", 1, 150);
-        let server = Half { failed: true, span_id: [9; 8], ..half(Side::Server, "bank", 1, 100) };
+        let server = Half {
+            failed: true,
+            span_id: [9; 8],
+            ..half(Side::Server, "bank", 1, 100)
+        };
         settled.paired(&client, &server);
-        settled.paired(&client, &Half { failed: false, ..server.clone() });
+        settled.paired(
+            &client,
+            &Half {
+                failed: false,
+                ..server.clone()
+            },
+        );
         settled.unpaired(&server);
         settled.dropped(&server);
         settled.dropped(&server);
         let mut all: Vec<(Edge, Counts)> = settled.into_iter().collect();
         all.sort_by(|(a, _), (b, _)| a.cmp(b));
-        let told = all.iter().map(|(key, counts)| KeySnapshot { key, counts, since: 0, zero: None, ends: false });
+        let told = all.iter().map(|(key, counts)| KeySnapshot {
+            key,
+            counts,
+            since: 0,
+            zero: None,
+            ends: false,
+        });
         let rows = rows(told, "n", 60_000_000_000);
         let lines = shown(&rows);
         assert_eq!(lines.len(), Counts::SERIES + 2, "{lines:#?}");
@@ -353,16 +444,27 @@ mod tests {
             let expected = format!("traces_service_graph_{expected}");
             assert!(lines.contains(&expected), "{expected} of {lines:#?}");
         }
-        let exemplars = rows.exemplars.iter().map(|one| rows.common.arena.str(*one)).filter(|one| !one.is_empty());
+        let exemplars = rows
+            .exemplars
+            .iter()
+            .map(|one| rows.common.arena.str(*one))
+            .filter(|one| !one.is_empty());
         let exemplars: Vec<&str> = exemplars.collect();
         assert_eq!(exemplars.len(), 2, "a trace for the bucket of each side");
-        assert!(exemplars[1].contains(r#""span_id":"0909090909090909""#), "{exemplars:?}");
+        assert!(
+            exemplars[1].contains(r#""span_id":"0909090909090909""#),
+            "{exemplars:?}"
+        );
     }
 
     #[test]
     fn long_names_are_cut_between_characters() {
         assert_eq!(name("shop").as_ref(), "shop");
         let long = name(&"봉".repeat(100));
-        assert!(long.len() <= NAME_BYTES && long.len() > NAME_BYTES - 3, "{}", long.len());
+        assert!(
+            long.len() <= NAME_BYTES && long.len() > NAME_BYTES - 3,
+            "{}",
+            long.len()
+        );
     }
 }

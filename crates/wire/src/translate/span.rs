@@ -28,7 +28,9 @@ impl SpanKind {
             ("producer", Self::Producer),
             ("consumer", Self::Consumer),
         ];
-        kinds.into_iter().find_map(|(known, kind)| name.eq_ignore_ascii_case(known).then_some(kind))
+        kinds
+            .into_iter()
+            .find_map(|(known, kind)| name.eq_ignore_ascii_case(known).then_some(kind))
     }
 }
 
@@ -73,7 +75,14 @@ impl Span<'_> {
     }
 
     /// Adds a link to another span.
-    pub fn link(&mut self, trace_id: u128, span_id: u64, trace_state: &str, attributes: &Tags<'_>, dropped: u32) {
+    pub fn link(
+        &mut self,
+        trace_id: u128,
+        span_id: u64,
+        trace_state: &str,
+        attributes: &Tags<'_>,
+        dropped: u32,
+    ) {
         nested(&mut self.lists, span::links, |out| {
             bytes(out, link::trace_id, &trace_id.to_be_bytes());
             bytes(out, link::span_id, &span_id.to_be_bytes());
@@ -86,15 +95,20 @@ impl Span<'_> {
     /// Moves `span.kind` and OpenTelemetry's status tags into their fields.
     pub fn take_kind_and_status(&mut self) {
         if self.kind == SpanKind::Unspecified
-            && let Some(kind) = self.tags.text("span.kind").and_then(|name| SpanKind::parse(&name))
+            && let Some(kind) = self
+                .tags
+                .text("span.kind")
+                .and_then(|name| SpanKind::parse(&name))
         {
             self.kind = kind;
             self.tags.remove("span.kind");
         }
-        self.status = self.tags.take("otel.status_code").map(|code| match code.trim_start_matches("STATUS_CODE_") {
-            code if code.eq_ignore_ascii_case("ok") => Status::Ok,
-            code if code.eq_ignore_ascii_case("error") => Status::Error,
-            _ => Status::Unset,
+        self.status = self.tags.take("otel.status_code").map(|code| {
+            match code.trim_start_matches("STATUS_CODE_") {
+                code if code.eq_ignore_ascii_case("ok") => Status::Ok,
+                code if code.eq_ignore_ascii_case("error") => Status::Error,
+                _ => Status::Unset,
+            }
         });
         self.status_message = self.tags.take("otel.status_description");
     }
@@ -127,11 +141,23 @@ impl Span<'_> {
         bytes(out, span::name, self.name.as_bytes());
         varint(out, span::kind, self.kind as u64);
         fixed(out, span::start_time_unix_nano, &self.start.to_le_bytes());
-        fixed(out, span::end_time_unix_nano, &self.start.saturating_add(self.duration).max(0).to_le_bytes());
+        fixed(
+            out,
+            span::end_time_unix_nano,
+            &self
+                .start
+                .saturating_add(self.duration)
+                .max(0)
+                .to_le_bytes(),
+        );
         self.tags.encode(out, span::attributes);
         nested(out, span::status, |out| {
             varint(out, status::code, self.status.unwrap_or_default() as u64);
-            bytes(out, status::message, self.status_message.unwrap_or_default().as_bytes());
+            bytes(
+                out,
+                status::message,
+                self.status_message.unwrap_or_default().as_bytes(),
+            );
         });
         out.append(&mut self.lists);
     }

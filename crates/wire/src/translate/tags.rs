@@ -7,7 +7,8 @@ use crate::fault::Result;
 use crate::schema::{any_value, key_value, resource};
 use crate::{DecodeOptions, any};
 
-/// A list may exceed the attribute limit by this many tags, because some tags become other OTLP fields.
+/// A list may exceed the attribute limit by this many tags, because some tags become other OTLP
+/// fields.
 const EXTRA_TAGS: usize = 256;
 /// The OpenTelemetry Collector's exporters send this service name for a resource that has none.
 const NO_SERVICE: &str = "OTLPResourceNoServiceName";
@@ -29,7 +30,12 @@ pub(crate) struct Tags<'a>(pub Vec<(Cow<'a, str>, Value<'a>)>);
 
 impl<'a> Tags<'a> {
     /// Adds a tag that was sent. A tag without a key is dropped.
-    pub fn push(&mut self, key: Cow<'a, str>, value: Value<'a>, options: &DecodeOptions) -> Result<()> {
+    pub fn push(
+        &mut self,
+        key: Cow<'a, str>,
+        value: Value<'a>,
+        options: &DecodeOptions,
+    ) -> Result<()> {
         if self.0.len() >= options.attributes.count.saturating_add(EXTRA_TAGS) {
             return Err(any::too_many(&options.attributes));
         }
@@ -52,7 +58,11 @@ impl<'a> Tags<'a> {
 
     /// Returns the value of a key if it is a string.
     pub fn text(&self, key: &str) -> Option<Cow<'a, str>> {
-        if let Value::Text(text) = self.get(key)? { Some(text.clone()) } else { None }
+        if let Value::Text(text) = self.get(key)? {
+            Some(text.clone())
+        } else {
+            None
+        }
     }
 
     pub fn remove(&mut self, key: &str) {
@@ -66,7 +76,10 @@ impl<'a> Tags<'a> {
 
     /// Encodes an OTLP `Resource`. The tags are sorted, so that equal resources have equal bytes.
     pub fn into_resource(mut self, service: Cow<'a, str>) -> Vec<u8> {
-        if !service.is_empty() && !service.eq_ignore_ascii_case(NO_SERVICE) && self.get("service.name").is_none() {
+        if !service.is_empty()
+            && !service.eq_ignore_ascii_case(NO_SERVICE)
+            && self.get("service.name").is_none()
+        {
             self.set("service.name", Value::Text(service));
         }
         self.0.sort_by(|a, b| a.0.cmp(&b.0));
@@ -84,7 +97,9 @@ impl<'a> Tags<'a> {
                     Value::Text(text) => bytes(out, any_value::string_value, text.as_bytes()),
                     Value::Bool(value) => varint(out, any_value::bool_value, u64::from(*value)),
                     Value::Int(value) => varint(out, any_value::int_value, *value as u64),
-                    Value::Double(value) => fixed(out, any_value::double_value, &value.to_le_bytes()),
+                    Value::Double(value) => {
+                        fixed(out, any_value::double_value, &value.to_le_bytes())
+                    }
                     Value::Bytes(value) => bytes(out, any_value::bytes_value, value),
                     Value::Json(value) => out.extend(crate::encode::any(value)),
                 });

@@ -11,7 +11,11 @@ type Object = Map<String, serde_json::Value>;
 
 /// Adds an annotation as an event. If it embeds no attributes, its whole value is the event's name.
 pub(super) fn add_event(span: &mut Span<'_>, time: i64, value: &str) {
-    let from_collector = || value.split_once('|').and_then(|(name, rest)| Some((name, attributes_and_dropped(rest)?)));
+    let from_collector = || {
+        value
+            .split_once('|')
+            .and_then(|(name, rest)| Some((name, attributes_and_dropped(rest)?)))
+    };
     if let Some((name, (attributes, dropped))) = from_collector() {
         span.event(time, name, &attributes, dropped);
     } else if let Some((name, attributes)) = sdk_event(value) {
@@ -21,8 +25,8 @@ pub(super) fn add_event(span: &mut Span<'_>, time: i64, value: &str) {
     }
 }
 
-/// Adds a link in the Collector's form: `trace id|span id|trace state|{attributes}|dropped`. Returns `None` for any other
-/// text.
+/// Adds a link in the Collector's form: `trace id|span id|trace state|{attributes}|dropped`.
+/// Returns `None` for any other text.
 pub(super) fn add_link(span: &mut Span<'_>, value: &str) -> Option<()> {
     let mut parts = value.splitn(4, '|');
     let trace_id = u128::from_str_radix(parts.next()?, 16).ok()?;
@@ -40,7 +44,11 @@ fn attributes_and_dropped(text: &str) -> Option<(Tags<'static>, u32)> {
 
 /// Reads `"name": {attributes}`, with or without braces around it.
 fn sdk_event(text: &str) -> Option<(String, Tags<'static>)> {
-    let outer = if text.starts_with('"') { object(&format!("{{{text}}}")) } else { object(text) };
+    let outer = if text.starts_with('"') {
+        object(&format!("{{{text}}}"))
+    } else {
+        object(text)
+    };
     match outer.filter(|outer| outer.len() == 1)?.into_iter().next()? {
         (name, serde_json::Value::Object(attributes)) => Some((name, tags(attributes))),
         _ => None,
@@ -48,9 +56,15 @@ fn sdk_event(text: &str) -> Option<(String, Tags<'static>)> {
 }
 
 fn object(json: &str) -> Option<Object> {
-    (json.starts_with('{') && json.len() <= MAX_PARSED_BYTES).then(|| serde_json::from_str(json).ok())?
+    (json.starts_with('{') && json.len() <= MAX_PARSED_BYTES)
+        .then(|| serde_json::from_str(json).ok())?
 }
 
 fn tags(object: Object) -> Tags<'static> {
-    Tags(object.into_iter().map(|(key, value)| (key.into(), Value::Json(value.into()))).collect())
+    Tags(
+        object
+            .into_iter()
+            .map(|(key, value)| (key.into(), Value::Json(value.into())))
+            .collect(),
+    )
 }

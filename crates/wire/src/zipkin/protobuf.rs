@@ -9,11 +9,19 @@ use crate::fault::Result;
 use crate::schema::{Field, Kind, Message, messages};
 use crate::translate::{Budget, Request, Span, SpanKind, Terms, nanos, text, trace_id, within};
 
-pub(super) static TERMS: Terms = Terms { trace_id: "trace_id", ..super::json::TERMS };
+pub(super) static TERMS: Terms = Terms {
+    trace_id: "trace_id",
+    ..super::json::TERMS
+};
 
 /// The span kinds in the order of Zipkin's numbers.
-const KINDS: [SpanKind; 5] =
-    [SpanKind::Unspecified, SpanKind::Client, SpanKind::Server, SpanKind::Producer, SpanKind::Consumer];
+const KINDS: [SpanKind; 5] = [
+    SpanKind::Unspecified,
+    SpanKind::Client,
+    SpanKind::Server,
+    SpanKind::Producer,
+    SpanKind::Consumer,
+];
 
 messages! {
     list {
@@ -75,8 +83,12 @@ fn read_span<'a>(bytes: &'a [u8], budget: &mut Budget<'_>) -> Result<Span<'a>> {
             span::id => span.id = u64::from_be_bytes(c.id()?),
             span::kind => span.kind = KINDS[usize::from(c.enumeration(4)?)],
             span::name => span.name = within(&mut c, text)?.into(),
-            span::timestamp => span.start = nanos(c.fixed64()? as i64).map_err(|f| f.under("timestamp"))?,
-            span::duration => span.duration = nanos(c.varint()? as i64).map_err(|f| f.under("duration"))?,
+            span::timestamp => {
+                span.start = nanos(c.fixed64()? as i64).map_err(|f| f.under("timestamp"))?
+            }
+            span::duration => {
+                span.duration = nanos(c.varint()? as i64).map_err(|f| f.under("duration"))?
+            }
             span::local_endpoint => zipkin.local = within(&mut c, read_endpoint)?,
             span::remote_endpoint => zipkin.remote = within(&mut c, read_endpoint)?,
             span::annotations => {
@@ -106,10 +118,14 @@ fn read_endpoint(bytes: &[u8]) -> Result<Endpoint<'_>> {
     Ok(endpoint)
 }
 
-/// Formats an IP address, or returns an empty string if its length is wrong. Go clients can send IPv4 in 16 bytes.
+/// Formats an IP address, or returns an empty string if its length is wrong. Go clients can send
+/// IPv4 in 16 bytes.
 fn address(bytes: &[u8]) -> Cow<'static, str> {
-    let ip = <[u8; 4]>::try_from(bytes).map(IpAddr::from).or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from));
-    ip.map(|ip| ip.to_canonical().to_string().into()).unwrap_or_default()
+    let ip = <[u8; 4]>::try_from(bytes)
+        .map(IpAddr::from)
+        .or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from));
+    ip.map(|ip| ip.to_canonical().to_string().into())
+        .unwrap_or_default()
 }
 
 fn read_annotation(bytes: &[u8], zipkin: &mut ZipkinSpan<'_>) -> Result<()> {
@@ -117,7 +133,9 @@ fn read_annotation(bytes: &[u8], zipkin: &mut ZipkinSpan<'_>) -> Result<()> {
     let mut c = Cursor::new(bytes, &annotation::MESSAGE);
     while c.more() {
         match c.tag()? {
-            annotation::timestamp => time = nanos(c.fixed64()? as i64).map_err(|f| f.under("timestamp"))?,
+            annotation::timestamp => {
+                time = nanos(c.fixed64()? as i64).map_err(|f| f.under("timestamp"))?
+            }
             annotation::value => value = within(&mut c, text)?,
             _ => c.skip()?,
         }
@@ -126,7 +144,11 @@ fn read_annotation(bytes: &[u8], zipkin: &mut ZipkinSpan<'_>) -> Result<()> {
     Ok(())
 }
 
-fn read_tag<'a>(bytes: &'a [u8], zipkin: &mut ZipkinSpan<'a>, budget: &mut Budget<'_>) -> Result<()> {
+fn read_tag<'a>(
+    bytes: &'a [u8],
+    zipkin: &mut ZipkinSpan<'a>,
+    budget: &mut Budget<'_>,
+) -> Result<()> {
     let (mut key, mut value) = ("", "");
     let mut c = Cursor::new(bytes, &tag::MESSAGE);
     while c.more() {

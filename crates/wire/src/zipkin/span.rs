@@ -8,8 +8,8 @@ use super::{embedded, shared};
 use crate::fault::Result;
 use crate::translate::{Budget, Span, SpanKind, Status, Tags, Value};
 
-/// The tags that describe the resource in OpenTelemetry's conventions. A rule by prefix would also move an
-/// application's own tags, such as `process.order_id`.
+/// The tags that describe the resource in OpenTelemetry's conventions. A rule by prefix would also
+/// move an application's own tags, such as `process.order_id`.
 static RESOURCE_TAGS: LazyLock<HashSet<&str>> = LazyLock::new(|| {
     "service.name service.namespace service.instance.id service.version deployment.environment \
      deployment.environment.name telemetry.sdk.name telemetry.sdk.language telemetry.sdk.version telemetry.auto.version \
@@ -54,7 +54,12 @@ impl<'a> ZipkinSpan<'a> {
     }
 
     /// Adds a tag, or the link that it holds.
-    pub fn tag(&mut self, key: Cow<'a, str>, value: Cow<'a, str>, budget: &mut Budget<'_>) -> Result<()> {
+    pub fn tag(
+        &mut self,
+        key: Cow<'a, str>,
+        value: Cow<'a, str>,
+        budget: &mut Budget<'_>,
+    ) -> Result<()> {
         if key.starts_with("otlp.link.") && embedded::add_link(&mut self.span, &value).is_some() {
             return budget.spend();
         }
@@ -63,7 +68,13 @@ impl<'a> ZipkinSpan<'a> {
 
     /// Derives the remaining OTLP fields, after all fields of the span were read.
     pub fn finish(self) -> Span<'a> {
-        let ZipkinSpan { mut span, local, remote, shared, first_annotation } = self;
+        let ZipkinSpan {
+            mut span,
+            local,
+            remote,
+            shared,
+            first_annotation,
+        } = self;
         if span.start == 0 {
             span.start = first_annotation.unwrap_or(0);
         }
@@ -85,7 +96,12 @@ impl<'a> ZipkinSpan<'a> {
         if !remote.service.is_empty() {
             span.tags.set("peer.service", Value::Text(remote.service));
         }
-        let resource = Tags(span.tags.0.extract_if(.., |(key, _)| RESOURCE_TAGS.contains(&**key)).collect());
+        let resource = Tags(
+            span.tags
+                .0
+                .extract_if(.., |(key, _)| RESOURCE_TAGS.contains(&**key))
+                .collect(),
+        );
         span.resource = Some(resource.into_resource(local.service));
         span
     }
@@ -93,7 +109,10 @@ impl<'a> ZipkinSpan<'a> {
 
 impl<'a> Endpoint<'a> {
     fn add_address(&self, tags: &mut Tags<'a>, ip_key: &'static str, port_key: &'static str) {
-        if let Some(ip) = [&self.ipv6, &self.ipv4].into_iter().find(|ip| !ip.is_empty()) {
+        if let Some(ip) = [&self.ipv6, &self.ipv4]
+            .into_iter()
+            .find(|ip| !ip.is_empty())
+        {
             tags.set(ip_key, Value::Text(ip.clone()));
         }
         if self.port > 0 {

@@ -20,7 +20,11 @@ use rows::Row;
 pub const NOW: u64 = 1_795_000_000_000_000_000;
 
 pub fn options() -> DecodeOptions {
-    DecodeOptions { now_ns: NOW as i64, max_age_ns: Some(86_400_000_000_000), ..Default::default() }
+    DecodeOptions {
+        now_ns: NOW as i64,
+        max_age_ns: Some(86_400_000_000_000),
+        ..Default::default()
+    }
 }
 
 /// The rows expected from a request, and the expected number of rejections.
@@ -101,21 +105,38 @@ fn id_ok(id: &[u8], len: usize) -> bool {
 }
 
 fn id_hex(id: &[u8]) -> String {
-    if id.iter().all(|b| *b == 0) { String::new() } else { hex::encode(id) }
+    if id.iter().all(|b| *b == 0) {
+        String::new()
+    } else {
+        hex::encode(id)
+    }
 }
 
 fn in_time(time: u64) -> bool {
     (NOW - 86_400_000_000_000..=NOW + 600_000_000_000).contains(&time)
 }
 
-fn head(resource: &Option<Resource>, resource_url: &str, scope: &Option<InstrumentationScope>, scope_url: &str) -> Row {
+fn head(
+    resource: &Option<Resource>,
+    resource_url: &str,
+    scope: &Option<InstrumentationScope>,
+    scope_url: &str,
+) -> Row {
     let resource = resource.clone().unwrap_or_default();
     let scope = scope.clone().unwrap_or_default();
     let mut row = Row::default();
     row.set("resource", format!("{:?}", pairs(&resource.attributes)));
     row.set("resource.dropped", resource.dropped_attributes_count);
     row.set("resource.schema_url", resource_url);
-    row.set("scope", format!("{} {} {:?}", scope.name, scope.version, pairs(&scope.attributes)));
+    row.set(
+        "scope",
+        format!(
+            "{} {} {:?}",
+            scope.name,
+            scope.version,
+            pairs(&scope.attributes)
+        ),
+    );
     row.set("scope.dropped", scope.dropped_attributes_count);
     row.set("scope.schema_url", scope_url);
     row
@@ -123,7 +144,10 @@ fn head(resource: &Option<Resource>, resource_url: &str, scope: &Option<Instrume
 
 fn set_attributes(row: &mut Row, attributes: &[KeyValue]) {
     let list = pairs(attributes);
-    row.attributes = list.iter().map(|(k, v)| (k.clone(), v.kind(), value_json(v))).collect();
+    row.attributes = list
+        .iter()
+        .map(|(k, v)| (k.clone(), v.kind(), value_json(v)))
+        .collect();
 }
 
 pub fn logs(request: &[ResourceLogs]) -> Expected {
@@ -137,11 +161,24 @@ pub fn logs(request: &[ResourceLogs]) -> Expected {
                     (time, _) => time,
                 };
                 let ok = in_time(time) && i64::try_from(l.observed_time_unix_nano).is_ok();
-                let id = |id: &[u8], len| if id_ok(id, len) { id_hex(id) } else { String::new() };
+                let id = |id: &[u8], len| {
+                    if id_ok(id, len) {
+                        id_hex(id)
+                    } else {
+                        String::new()
+                    }
+                };
                 let mut row = head(&r.resource, &r.schema_url, &s.scope, &s.schema_url);
                 row.set("time", time);
                 row.set("observed", l.observed_time_unix_nano);
-                row.set("severity", if (0..=24).contains(&l.severity_number) { l.severity_number } else { 0 });
+                row.set(
+                    "severity",
+                    if (0..=24).contains(&l.severity_number) {
+                        l.severity_number
+                    } else {
+                        0
+                    },
+                );
                 row.set("severity_text", &l.severity_text);
                 let body = value(l.body.as_ref());
                 row.set("body_kind", format!("{:?}", body.kind()));
@@ -177,7 +214,13 @@ fn event(e: &span::Event) -> String {
 }
 
 fn link(l: &span::Link) -> String {
-    let padded = |id: &[u8], len: usize| if id.is_empty() { "0".repeat(len * 2) } else { hex::encode(id) };
+    let padded = |id: &[u8], len: usize| {
+        if id.is_empty() {
+            "0".repeat(len * 2)
+        } else {
+            hex::encode(id)
+        }
+    };
     format!(
         r#"{{"trace_id":"{}","span_id":"{}","trace_state":{},"flags":{},"attributes":{},"dropped_attributes_count":{}}}"#,
         padded(&l.trace_id, 16),
@@ -201,8 +244,12 @@ pub fn traces(request: &[ResourceSpans]) -> Expected {
                     && id_ok(&p.parent_span_id, 8)
                     && p.trace_id.iter().any(|b| *b != 0)
                     && p.span_id.iter().any(|b| *b != 0)
-                    && p.links.iter().all(|l| id_ok(&l.trace_id, 16) && id_ok(&l.span_id, 8))
-                    && p.events.iter().all(|e| i64::try_from(e.time_unix_nano).is_ok());
+                    && p.links
+                        .iter()
+                        .all(|l| id_ok(&l.trace_id, 16) && id_ok(&l.span_id, 8))
+                    && p.events
+                        .iter()
+                        .all(|e| i64::try_from(e.time_unix_nano).is_ok());
                 let status = p.status.clone().unwrap_or_default();
                 let mut row = head(&r.resource, &r.schema_url, &s.scope, &s.schema_url);
                 row.set("trace_id", id_hex(&p.trace_id));
@@ -212,7 +259,14 @@ pub fn traces(request: &[ResourceSpans]) -> Expected {
                 row.set("kind", if (0..=5).contains(&p.kind) { p.kind } else { 0 });
                 row.set("start", p.start_time_unix_nano);
                 row.set("end", p.end_time_unix_nano);
-                row.set("status", if (0..=2).contains(&status.code) { status.code } else { 0 });
+                row.set(
+                    "status",
+                    if (0..=2).contains(&status.code) {
+                        status.code
+                    } else {
+                        0
+                    },
+                );
                 row.set("status_message", &status.message);
                 row.set("dropped", p.dropped_attributes_count);
                 row.set("dropped_events", p.dropped_events_count);
@@ -251,24 +305,37 @@ struct Point<'a> {
     time: u64,
     flags: u32,
     exemplars: &'a [Exemplar],
-    /// The expected kind, value or count, sum and buckets of the point. `None` if the point is invalid.
+    /// The expected kind, value or count, sum and buckets of the point. `None` if the point is
+    /// invalid.
     content: Option<(String, u64, f64, String)>,
 }
 
 fn range(min: Option<f64>, max: Option<f64>) -> String {
-    let min = min.map(|v| format!(",\"min\":{}", float(v))).unwrap_or_default();
-    let max = max.map(|v| format!(",\"max\":{}", float(v))).unwrap_or_default();
+    let min = min
+        .map(|v| format!(",\"min\":{}", float(v)))
+        .unwrap_or_default();
+    let max = max
+        .map(|v| format!(",\"max\":{}", float(v)))
+        .unwrap_or_default();
     format!("{min}{max}")
 }
 
 fn points(metric: &Metric) -> Vec<Point<'_>> {
     let number = |p: &'_ opentelemetry_proto::tonic::metrics::v1::NumberDataPoint| match p.value {
-        Some(number_data_point::Value::AsInt(v)) => Some((format!("Int {v}"), 0, 0.0, String::new())),
-        Some(number_data_point::Value::AsDouble(v)) => Some((format!("Double {v:?}"), 0, 0.0, String::new())),
+        Some(number_data_point::Value::AsInt(v)) => {
+            Some((format!("Int {v}"), 0, 0.0, String::new()))
+        }
+        Some(number_data_point::Value::AsDouble(v)) => {
+            Some((format!("Double {v:?}"), 0, 0.0, String::new()))
+        }
         None => None,
     };
     let kind = |sum: Option<f64>| {
-        if sum.is_some() { "Distribution 0".to_owned() } else { "DistributionWithoutSum 0".to_owned() }
+        if sum.is_some() {
+            "Distribution 0".to_owned()
+        } else {
+            "DistributionWithoutSum 0".to_owned()
+        }
     };
     macro_rules! point {
         ($p:expr, $exemplars:expr, $content:expr) => {
@@ -349,10 +416,16 @@ pub fn metrics(request: &[ResourceMetrics]) -> Expected {
                     None | Some(Data::Gauge(_)) => ("gauge", 0, false),
                     Some(Data::Sum(d)) => ("sum", d.aggregation_temporality, d.is_monotonic),
                     Some(Data::Histogram(d)) => ("histogram", d.aggregation_temporality, false),
-                    Some(Data::ExponentialHistogram(d)) => ("exponential_histogram", d.aggregation_temporality, false),
+                    Some(Data::ExponentialHistogram(d)) => {
+                        ("exponential_histogram", d.aggregation_temporality, false)
+                    }
                     Some(Data::Summary(_)) => ("summary", 0, false),
                 };
-                let metadata = if m.metadata.is_empty() { String::new() } else { object(&m.metadata) };
+                let metadata = if m.metadata.is_empty() {
+                    String::new()
+                } else {
+                    object(&m.metadata)
+                };
                 for p in points(m) {
                     let stale = p.flags & 1 != 0;
                     let valid_shape = p.content.is_some();
@@ -362,19 +435,25 @@ pub fn metrics(request: &[ResourceMetrics]) -> Expected {
                         Some(content) => content,
                         None => Default::default(),
                     };
-                    // A gauge or sum point may lack a value if it is flagged as stale. An invalid histogram is always
-                    // rejected.
+                    // A gauge or sum point may lack a value if it is flagged as stale. An invalid
+                    // histogram is always rejected.
                     let ok = (valid_shape || (stale && number))
-                        && m.name.contains(|c: char| c.is_ascii_alphanumeric() || c == ':')
+                        && m.name
+                            .contains(|c: char| c.is_ascii_alphanumeric() || c == ':')
                         && (matches!(name, "gauge" | "summary") || matches!(temporality, 1 | 2))
                         && p.attributes.iter().all(|pair| !pair.key.is_empty())
                         && in_time(p.time)
                         && i64::try_from(p.start).is_ok()
                         && p.exemplars.iter().all(|e| {
-                            id_ok(&e.trace_id, 16) && id_ok(&e.span_id, 8) && i64::try_from(e.time_unix_nano).is_ok()
+                            id_ok(&e.trace_id, 16)
+                                && id_ok(&e.span_id, 8)
+                                && i64::try_from(e.time_unix_nano).is_ok()
                         });
                     let mut row = head(&r.resource, &r.schema_url, &s.scope, &s.schema_url);
-                    row.set("metric", format!("{} {} {} {name}", m.name, m.unit, m.description));
+                    row.set(
+                        "metric",
+                        format!("{} {} {} {name}", m.name, m.unit, m.description),
+                    );
                     row.set("temporality", temporality);
                     row.set("monotonic", monotonic);
                     row.set("metadata", &metadata);

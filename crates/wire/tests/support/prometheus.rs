@@ -154,19 +154,33 @@ pub struct MetadataV2 {
 }
 
 pub fn labels(pairs: &[(&str, &str)]) -> Vec<Label> {
-    pairs.iter().map(|(name, value)| Label { name: (*name).to_owned(), value: (*value).to_owned() }).collect()
+    pairs
+        .iter()
+        .map(|(name, value)| Label {
+            name: (*name).to_owned(),
+            value: (*value).to_owned(),
+        })
+        .collect()
 }
 
 pub fn sample(value: f64, timestamp: i64) -> Sample {
-    Sample { value, timestamp, start_timestamp: 0 }
+    Sample {
+        value,
+        timestamp,
+        start_timestamp: 0,
+    }
 }
 
 pub fn series(pairs: &[(&str, &str)], samples: Vec<Sample>) -> Series {
-    Series { labels: labels(pairs), samples, ..Default::default() }
+    Series {
+        labels: labels(pairs),
+        samples,
+        ..Default::default()
+    }
 }
 
-/// Converts a request to version 2, with its strings in the symbol table. The caller fills in the fields that only
-/// version 2 has.
+/// Converts a request to version 2, with its strings in the symbol table. The caller fills in the
+/// fields that only version 2 has.
 pub fn to_v2(request: &WriteRequest) -> RequestV2 {
     let mut symbols = vec![String::new()];
     let mut number = |text: &str| {
@@ -175,8 +189,13 @@ pub fn to_v2(request: &WriteRequest) -> RequestV2 {
             symbols.len() - 1
         }) as u32
     };
-    let mut refs =
-        |labels: &[Label]| labels.iter().flat_map(|l| [&l.name, &l.value]).map(|s| number(s)).collect::<Vec<u32>>();
+    let mut refs = |labels: &[Label]| {
+        labels
+            .iter()
+            .flat_map(|l| [&l.name, &l.value])
+            .map(|s| number(s))
+            .collect::<Vec<u32>>()
+    };
     let series = |s: &Series| SeriesV2 {
         labels_refs: refs(&s.labels),
         samples: s.samples.clone(),
@@ -184,11 +203,18 @@ pub fn to_v2(request: &WriteRequest) -> RequestV2 {
         exemplars: s
             .exemplars
             .iter()
-            .map(|e| ExemplarV2 { labels_refs: refs(&e.labels), value: e.value, timestamp: e.timestamp })
+            .map(|e| ExemplarV2 {
+                labels_refs: refs(&e.labels),
+                value: e.value,
+                timestamp: e.timestamp,
+            })
             .collect(),
         metadata: None,
         created_timestamp: 0,
     };
     let timeseries = request.timeseries.iter().map(series).collect();
-    RequestV2 { timeseries, symbols }
+    RequestV2 {
+        timeseries,
+        symbols,
+    }
 }

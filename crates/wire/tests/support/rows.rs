@@ -19,7 +19,11 @@ impl Row {
 }
 
 fn id(bytes: &[u8]) -> String {
-    if bytes.iter().all(|b| *b == 0) { String::new() } else { hex::encode(bytes) }
+    if bytes.iter().all(|b| *b == 0) {
+        String::new()
+    } else {
+        hex::encode(bytes)
+    }
 }
 
 pub fn of(batch: &Batch) -> Vec<Row> {
@@ -27,13 +31,19 @@ pub fn of(batch: &Batch) -> Vec<Row> {
     let text = |r: Ref| common.arena.str(r).to_owned();
     let mut rows = Vec::new();
     for (group, range) in common.group_ranges() {
-        let (resource, scope) = (&common.resources[group.resource as usize], &common.scopes[group.scope as usize]);
+        let (resource, scope) = (
+            &common.resources[group.resource as usize],
+            &common.scopes[group.scope as usize],
+        );
         for i in range {
             let mut row = Row::default();
             row.set("resource", format!("{:?}", resource.attributes));
             row.set("resource.dropped", resource.dropped_attributes);
             row.set("resource.schema_url", &resource.schema_url);
-            row.set("scope", format!("{} {} {:?}", scope.name, scope.version, scope.attributes));
+            row.set(
+                "scope",
+                format!("{} {} {:?}", scope.name, scope.version, scope.attributes),
+            );
             row.set("scope.dropped", scope.dropped_attributes);
             row.set("scope.schema_url", &scope.schema_url);
             match batch {
@@ -71,7 +81,16 @@ pub fn of(batch: &Batch) -> Vec<Row> {
                 Batch::Metrics(b) => {
                     let m = &b.metrics[b.metric[i] as usize];
                     let kind = PointKind::from_u8(b.point_kind[i]).unwrap();
-                    row.set("metric", format!("{} {} {} {}", m.name, m.unit, m.description, m.metric_type.as_str()));
+                    row.set(
+                        "metric",
+                        format!(
+                            "{} {} {} {}",
+                            m.name,
+                            m.unit,
+                            m.description,
+                            m.metric_type.as_str()
+                        ),
+                    );
                     row.set("temporality", m.temporality);
                     row.set("monotonic", m.monotonic);
                     row.set("metadata", &m.metadata);
@@ -96,7 +115,8 @@ pub fn of(batch: &Batch) -> Vec<Row> {
                 let mut json = Vec::new();
                 value.write_json(&mut json);
                 let name = common.keys.names()[key as usize].clone();
-                row.attributes.push((name, value.kind(), String::from_utf8(json).unwrap()));
+                row.attributes
+                    .push((name, value.kind(), String::from_utf8(json).unwrap()));
             }
             rows.push(row);
         }

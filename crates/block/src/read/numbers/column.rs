@@ -60,7 +60,10 @@ pub(super) struct Row<'a, T> {
 
 impl<T> Default for Row<'_, T> {
     fn default() -> Self {
-        Row { items: &[], nulls: &[] }
+        Row {
+            items: &[],
+            nulls: &[],
+        }
     }
 }
 
@@ -78,11 +81,17 @@ impl<T: Copy> Row<'_, T> {
 
 impl<T: Value> Column<T> {
     pub fn new(shape: Shape, pages: VecDeque<(Place, Bytes)>, dictionary: Option<Bytes>) -> Self {
-        Column { shape, pages, dictionary, entries: None, current: Items::default() }
+        Column {
+            shape,
+            pages,
+            dictionary,
+            entries: None,
+            current: Items::default(),
+        }
     }
 
-    /// Decodes the page that holds a row. Rows must be requested in order. Returns `None` if the column is damaged or
-    /// has no such page.
+    /// Decodes the page that holds a row. Rows must be requested in order. Returns `None` if the
+    /// column is damaged or has no such page.
     pub fn seek(&mut self, row: usize) -> Option<()> {
         while row >= self.current.first_row + self.current.ends.len() {
             let (place, bytes) = self.pages.pop_front()?;
@@ -95,11 +104,23 @@ impl<T: Value> Column<T> {
 
     /// Returns the items of a row. Call `seek` first.
     pub fn row(&self, row: usize) -> Row<'_, T> {
-        let Items { first_row, ends, items, nulls } = &self.current;
+        let Items {
+            first_row,
+            ends,
+            items,
+            nulls,
+        } = &self.current;
         let at = row.saturating_sub(*first_row);
         let end = ends.get(at).map_or(0, |end| *end as usize);
-        let start = if at == 0 { 0 } else { ends.get(at - 1).map_or(0, |end| *end as usize) };
-        Row { items: items.get(start..end).unwrap_or_default(), nulls: nulls.get(start..end).unwrap_or_default() }
+        let start = if at == 0 {
+            0
+        } else {
+            ends.get(at - 1).map_or(0, |end| *end as usize)
+        };
+        Row {
+            items: items.get(start..end).unwrap_or_default(),
+            nulls: nulls.get(start..end).unwrap_or_default(),
+        }
     }
 
     fn decode(&mut self, place: &Place, bytes: &[u8]) -> Option<Items<T>> {
@@ -108,12 +129,17 @@ impl<T: Value> Column<T> {
         let wanted = place.wanted.start - place.rows.start..place.wanted.end - place.rows.start;
         let starts = match self.shape.list {
             true => starts(levels(&mut body)?, count, &wanted, place.rows.len())?,
-            false if count == place.rows.len() => (wanted.start as u32..=wanted.end as u32).collect(),
+            false if count == place.rows.len() => {
+                (wanted.start as u32..=wanted.end as u32).collect()
+            }
             false => return None,
         };
         let (first, end) = (*starts.first()? as usize, *starts.last()? as usize);
         let ends = starts.iter().skip(1).map(|start| start - first as u32);
-        let mut items = Items { first_row: place.wanted.start, ..Default::default() };
+        let mut items = Items {
+            first_row: place.wanted.start,
+            ..Default::default()
+        };
         let most = u64::from(self.shape.most_defined);
         let bits = u64::BITS - most.leading_zeros();
         let defined = if most > 0 { levels(&mut body)? } else { &[] };
@@ -134,13 +160,17 @@ impl<T: Value> Column<T> {
         let present = |defined: &[u64]| defined.iter().filter(|level| **level == most).count();
         let before = present(&defined[..first]);
         let values = before..before + present(&defined[first..end]);
-        let mut values = self.values(page.encoding, body, present(&defined), values)?.into_iter();
+        let mut values = self
+            .values(page.encoding, body, present(&defined), values)?
+            .into_iter();
         let mut at = first;
         for end in ends {
             for level in &defined[at..first + end as usize] {
                 if self.is_item(*level) {
                     let null = *level != most;
-                    items.items.push(if null { T::default() } else { values.next()? });
+                    items
+                        .items
+                        .push(if null { T::default() } else { values.next()? });
                     items.nulls.push(null);
                 }
             }
@@ -157,7 +187,13 @@ impl<T: Value> Column<T> {
     }
 
     /// Decodes the requested values of a page.
-    fn values(&mut self, encoding: Encoding, body: &[u8], total: usize, wanted: Range<usize>) -> Option<Vec<T>> {
+    fn values(
+        &mut self,
+        encoding: Encoding,
+        body: &[u8],
+        total: usize,
+        wanted: Range<usize>,
+    ) -> Option<Vec<T>> {
         if wanted.is_empty() {
             return Some(Vec::new());
         }
@@ -185,8 +221,9 @@ fn levels<'a>(body: &mut &'a [u8]) -> Option<&'a [u8]> {
     body.split_off(..usize::try_from(length).ok()?)
 }
 
-/// Returns the index of the first item of each wanted row, followed by the end of the last one. An item starts a row if
-/// its Parquet repetition level is 0. The page has `count` items in `rows` rows.
+/// Returns the index of the first item of each wanted row, followed by the end of the last one. An
+/// item starts a row if its Parquet repetition level is 0. The page has `count` items in `rows`
+/// rows.
 fn starts(levels: &[u8], count: usize, wanted: &Range<usize>, rows: usize) -> Option<Vec<u32>> {
     let mut starts = Vec::with_capacity(wanted.len() + 1);
     // `row` is the number of rows that start before the item `at`.

@@ -1,7 +1,8 @@
-//! The fast path for numeric samples. It decodes the packed pages of selected rows directly to times and values,
-//! without building Arrow lists.
+//! The fast path for numeric samples. It decodes the packed pages of selected rows directly to
+//! times and values, without building Arrow lists.
 //!
-//! It supports the format of [`crate::packing`]. Blocks of other versions or writers are read by [`BlockReader::scan`].
+//! It supports the format of [`crate::packing`]. Blocks of other versions or writers are read by
+//! [`BlockReader::scan`].
 
 mod column;
 mod page;
@@ -22,7 +23,8 @@ use super::scan::BlockReader;
 use crate::BlockError;
 use crate::packing::POWERS;
 
-/// Columns within this many bytes are fetched as one range. One request per page would cost more than reading the gaps.
+/// Columns within this many bytes are fetched as one range. One request per page would cost more
+/// than reading the gaps.
 const TOGETHER: u64 = 128 * 1024;
 /// OTLP's flag of a point without a value, which ends its series.
 const NO_RECORDED_VALUE: i64 = 1;
@@ -73,22 +75,36 @@ pub struct NumberRow<'a> {
 }
 
 impl BlockReader {
-    /// Fetches the numeric samples of some rows. The ranges must belong to the tenant, be sorted and not be empty.
-    /// Returns `None` if the block's format is not supported.
-    pub async fn numbers(&self, tenant: &TenantId, ranges: &[RowRange]) -> Result<Option<Numbers>, BlockError> {
+    /// Fetches the numeric samples of some rows. The ranges must belong to the tenant, be sorted
+    /// and not be empty. Returns `None` if the block's format is not supported.
+    pub async fn numbers(
+        &self,
+        tenant: &TenantId,
+        ranges: &[RowRange],
+    ) -> Result<Option<Numbers>, BlockError> {
         if self.footer.layout.packed.is_none() {
             return Ok(None);
         }
         self.check_owner(tenant, ranges)?;
         let (mut row_groups, mut wanted) = (Vec::new(), Vec::new());
         for of_group in ranges.chunk_by(|a, b| a.row_group == b.row_group) {
-            let Some(places) = self.places(of_group) else { return Ok(None) };
+            let Some(places) = self.places(of_group) else {
+                return Ok(None);
+            };
             add_wanted(&places, &mut wanted);
             row_groups.push((of_group[0].row_group, places));
         }
-        let read = Fetched { bytes: self.read_ranges(&wanted).await?, ranges: wanted };
-        let row_groups = row_groups.into_iter().map(|(number, places)| RowGroup::new(number, places, &read));
-        let (path, row_groups) = (self.path.to_string(), row_groups.collect::<Option<VecDeque<_>>>());
+        let read = Fetched {
+            bytes: self.read_ranges(&wanted).await?,
+            ranges: wanted,
+        };
+        let row_groups = row_groups
+            .into_iter()
+            .map(|(number, places)| RowGroup::new(number, places, &read));
+        let (path, row_groups) = (
+            self.path.to_string(),
+            row_groups.collect::<Option<VecDeque<_>>>(),
+        );
         Ok(row_groups.map(|row_groups| Numbers {
             path,
             row_groups,
@@ -97,8 +113,8 @@ impl BlockReader {
         }))
     }
 
-    /// Locates the pages of some rows of a row group, by column. `None` if the locations are unknown or the format is
-    /// not supported.
+    /// Locates the pages of some rows of a row group, by column. `None` if the locations are
+    /// unknown or the format is not supported.
     fn places(&self, ranges: &[RowRange]) -> Option<Vec<Places>> {
         let metadata = self.footer.metadata();
         let number = ranges.first()?.row_group;
@@ -107,17 +123,31 @@ impl BlockReader {
             let leaf = self.footer.leaf(root)?;
             let chunk = row_group.column(leaf);
             let shape = shape(chunk)?;
-            let pages = metadata.offset_index()?.get(number)?.get(leaf)?.page_locations();
+            let pages = metadata
+                .offset_index()?
+                .get(number)?
+                .get(leaf)?
+                .page_locations();
             let dictionary = match chunk.dictionary_page_offset() {
-                Some(start) => Some(u64::try_from(start).ok()?..u64::try_from(pages.first()?.offset).ok()?),
+                Some(start) => {
+                    Some(u64::try_from(start).ok()?..u64::try_from(pages.first()?.offset).ok()?)
+                }
                 None => None,
             };
-            let ends = pages.iter().skip(1).map(|page| page.first_row_index).chain([row_group.num_rows()]);
+            let ends = pages
+                .iter()
+                .skip(1)
+                .map(|page| page.first_row_index)
+                .chain([row_group.num_rows()]);
             let mut places = Vec::new();
             let mut left = ranges;
             for (page, end) in pages.iter().zip(ends) {
-                let rows = usize::try_from(page.first_row_index).ok()?..usize::try_from(end).ok()?;
-                while left.first().is_some_and(|range| range.rows.end <= rows.start) {
+                let rows =
+                    usize::try_from(page.first_row_index).ok()?..usize::try_from(end).ok()?;
+                while left
+                    .first()
+                    .is_some_and(|range| range.rows.end <= rows.start)
+                {
                     left = &left[1..];
                 }
                 let within = left.iter().take_while(|range| range.rows.start < rows.end);
@@ -126,13 +156,29 @@ impl BlockReader {
                     let start = u64::try_from(page.offset).ok()?;
                     let bytes = start..start + u64::try_from(page.compressed_page_size).ok()?;
                     let wanted = first.rows.start.max(rows.start)..last;
-                    places.push(Place { bytes, rows, wanted });
+                    places.push(Place {
+                        bytes,
+                        rows,
+                        wanted,
+                    });
                 }
             }
             let (start, length) = chunk.byte_range();
-            Some(Places { shape, chunk: start..start.checked_add(length)?, dictionary, pages: places })
+            Some(Places {
+                shape,
+                chunk: start..start.checked_add(length)?,
+                dictionary,
+                pages: places,
+            })
         };
-        self.footer.layout.packed.as_ref()?.columns().into_iter().map(place).collect()
+        self.footer
+            .layout
+            .packed
+            .as_ref()?
+            .columns()
+            .into_iter()
+            .map(place)
+            .collect()
     }
 }
 
@@ -155,7 +201,10 @@ fn shape(chunk: &ColumnChunkMetaData) -> Option<Shape> {
         )
     };
     let compression = chunk.compression();
-    let can = matches!(compression, Compression::ZSTD(_) | Compression::UNCOMPRESSED) && chunk.encodings().all(known);
+    let can = matches!(
+        compression,
+        Compression::ZSTD(_) | Compression::UNCOMPRESSED
+    ) && chunk.encodings().all(known);
     can.then(|| Shape {
         compression,
         most_defined: column.max_def_level().unsigned_abs().into(),
@@ -164,17 +213,26 @@ fn shape(chunk: &ColumnChunkMetaData) -> Option<Shape> {
     })
 }
 
-/// Adds the byte ranges to fetch for a row group: whole columns if they are close together, otherwise single pages. The
-/// ranges are in file order and do not overlap.
+/// Adds the byte ranges to fetch for a row group: whole columns if they are close together,
+/// otherwise single pages. The ranges are in file order and do not overlap.
 fn add_wanted(places: &[Places], wanted: &mut Vec<Range<u64>>) {
     let mut columns: Vec<&Places> = places.iter().collect();
     columns.sort_by_key(|column| column.chunk.start);
     let mut left = &columns[..];
     while let Some(first) = left.first() {
-        let near = left.iter().take_while(|column| column.chunk.end - first.chunk.start <= TOGETHER).count();
+        let near = left
+            .iter()
+            .take_while(|column| column.chunk.end - first.chunk.start <= TOGETHER)
+            .count();
         match near.checked_sub(1) {
             Some(last) => wanted.push(first.chunk.start..left[last].chunk.end),
-            None => wanted.extend(first.dictionary.iter().chain(first.pages.iter().map(|page| &page.bytes)).cloned()),
+            None => wanted.extend(
+                first
+                    .dictionary
+                    .iter()
+                    .chain(first.pages.iter().map(|page| &page.bytes))
+                    .cloned(),
+            ),
         }
         left = &left[near.max(1)..];
     }
@@ -189,7 +247,10 @@ struct Fetched {
 impl Fetched {
     /// Returns the bytes of a range that is inside a fetched range.
     fn get(&self, range: &Range<u64>) -> Option<Bytes> {
-        let at = self.ranges.partition_point(|fetched| fetched.start <= range.start).checked_sub(1)?;
+        let at = self
+            .ranges
+            .partition_point(|fetched| fetched.start <= range.start)
+            .checked_sub(1)?;
         let (fetched, bytes) = (self.ranges.get(at)?, self.bytes.get(at)?);
         let within = |at: u64| usize::try_from(at.checked_sub(fetched.start)?).ok();
         let (start, end) = (within(range.start)?, within(range.end)?);
@@ -204,8 +265,15 @@ impl Places {
             Some(range) => Some(read.get(range)?),
             None => None,
         };
-        let pages = self.pages.into_iter().map(|page| read.get(&page.bytes).map(|bytes| (page, bytes)));
-        Some(Column::new(self.shape, pages.collect::<Option<_>>()?, dictionary))
+        let pages = self
+            .pages
+            .into_iter()
+            .map(|page| read.get(&page.bytes).map(|bytes| (page, bytes)));
+        Some(Column::new(
+            self.shape,
+            pages.collect::<Option<_>>()?,
+            dictionary,
+        ))
     }
 }
 
@@ -229,9 +297,15 @@ impl RowGroup {
 
     /// Decodes the columns that a row needs. Most rows need neither floats nor flags.
     fn seek(&mut self, row: usize) -> Option<()> {
-        [&mut self.first, &mut self.step, &mut self.offsets, &mut self.scale, &mut self.numbers]
-            .into_iter()
-            .try_for_each(|column| column.seek(row))?;
+        [
+            &mut self.first,
+            &mut self.step,
+            &mut self.offsets,
+            &mut self.scale,
+            &mut self.numbers,
+        ]
+        .into_iter()
+        .try_for_each(|column| column.seek(row))?;
         if self.is_whole(row) {
             return Some(());
         }
@@ -239,9 +313,12 @@ impl RowGroup {
         self.flags.seek(row)
     }
 
-    /// Returns whether all samples of a row are stored in the `numbers` column, as integers or scaled decimals.
+    /// Returns whether all samples of a row are stored in the `numbers` column, as integers or
+    /// scaled decimals.
     fn is_whole(&self, row: usize) -> bool {
-        self.numbers.row(row).is_whole(self.offsets.row(row).items.len())
+        self.numbers
+            .row(row)
+            .is_whole(self.offsets.row(row).items.len())
     }
 
     fn row(&mut self, row: usize, with_starts: bool) -> Option<NumberRow<'_>> {
@@ -265,8 +342,16 @@ impl RowGroup {
             offsets: self.offsets.row(row).items,
             power,
             numbers: self.numbers.row(row),
-            floats: if whole { Row::default() } else { self.floats.row(row) },
-            flags: if whole { Row::default() } else { self.flags.row(row) },
+            floats: if whole {
+                Row::default()
+            } else {
+                self.floats.row(row)
+            },
+            flags: if whole {
+                Row::default()
+            } else {
+                self.flags.row(row)
+            },
             starts,
         })
     }
@@ -285,17 +370,31 @@ impl Numbers {
 
     /// Returns the next row, or `None` after the last one.
     pub fn next_row(&mut self) -> Result<Option<NumberRow<'_>>, BlockError> {
-        let Some(range) = self.ranges.front() else { return Ok(None) };
+        let Some(range) = self.ranges.front() else {
+            return Ok(None);
+        };
         let (number, row) = (range.row_group, range.rows.start);
         self.skip();
-        while self.row_groups.front().is_some_and(|group| group.number != number) {
+        while self
+            .row_groups
+            .front()
+            .is_some_and(|group| group.number != number)
+        {
             self.row_groups.pop_front();
         }
         let path = &self.path;
-        let damaged = || BlockError::damaged(path, format!("row {row} of row group {number} has no samples"));
+        let damaged = || {
+            BlockError::damaged(
+                path,
+                format!("row {row} of row group {number} has no samples"),
+            )
+        };
         let group = self.row_groups.front_mut().ok_or_else(damaged)?;
         group.seek(row).ok_or_else(damaged)?;
-        group.row(row, self.with_starts).map(Some).ok_or_else(damaged)
+        group
+            .row(row, self.with_starts)
+            .map(Some)
+            .ok_or_else(damaged)
     }
 }
 
@@ -306,50 +405,91 @@ impl NumberRow<'_> {
         self.offsets.len()
     }
 
-    /// Returns each sample's time and start time, in Unix nanoseconds. If all samples have the same start time, returns
-    /// only the first pair.
+    /// Returns each sample's time and start time, in Unix nanoseconds. If all samples have the same
+    /// start time, returns only the first pair.
     pub fn starts(&self) -> impl Iterator<Item = (i64, i64)> {
-        (0..self.starts.items.len()).zip(self.times()).filter_map(|(at, time)| Some((time, self.starts.get(at)?)))
+        (0..self.starts.items.len())
+            .zip(self.times())
+            .filter_map(|(at, time)| Some((time, self.starts.get(at)?)))
     }
 
     /// Returns the times of the samples, in Unix nanoseconds.
     pub fn times(&self) -> impl Iterator<Item = i64> {
-        (0..)
-            .zip(self.offsets)
-            .map(|(at, offset)| self.step.wrapping_mul(at).wrapping_add(self.first).wrapping_add(*offset))
+        (0..).zip(self.offsets).map(|(at, offset)| {
+            self.step
+                .wrapping_mul(at)
+                .wrapping_add(self.first)
+                .wrapping_add(*offset)
+        })
     }
 
-    /// Appends the samples in an inclusive range of Unix milliseconds and returns their count. A point that ends its
-    /// series gets the value `ended`.
-    pub fn append(&self, range: (i64, i64), ended: f64, times: &mut Vec<i64>, values: &mut Vec<f64>) -> usize {
+    /// Appends the samples in an inclusive range of Unix milliseconds and returns their count. A
+    /// point that ends its series gets the value `ended`.
+    pub fn append(
+        &self,
+        range: (i64, i64),
+        ended: f64,
+        times: &mut Vec<i64>,
+        values: &mut Vec<f64>,
+    ) -> usize {
         let (count, before) = (self.offsets.len(), times.len());
-        let Some(last) = self.offsets.last() else { return 0 };
-        let last = self.step.wrapping_mul(count as i64 - 1).wrapping_add(self.first).wrapping_add(*last);
+        let Some(last) = self.offsets.last() else {
+            return 0;
+        };
+        let last = self
+            .step
+            .wrapping_mul(count as i64 - 1)
+            .wrapping_add(self.first)
+            .wrapping_add(*last);
         if to_millis(self.first) > range.1 || to_millis(last) < range.0 {
             return 0;
         }
         let time = |at: usize, offset: i64| {
-            to_millis(self.step.wrapping_mul(at as i64).wrapping_add(self.first).wrapping_add(offset))
+            to_millis(
+                self.step
+                    .wrapping_mul(at as i64)
+                    .wrapping_add(self.first)
+                    .wrapping_add(offset),
+            )
         };
         // Samples are sorted by time, so only the wanted ones need to be converted.
         let count_before = |bound: i64| {
             let (mut low, mut high) = (0, count);
             while low < high {
                 let middle = low.midpoint(high);
-                if time(middle, self.offsets[middle]) < bound { low = middle + 1 } else { high = middle }
+                if time(middle, self.offsets[middle]) < bound {
+                    low = middle + 1
+                } else {
+                    high = middle
+                }
             }
             low
         };
         let end = count_before(range.1.saturating_add(1));
         let wanted = count_before(range.0).min(end)..end;
-        times.extend(wanted.clone().zip(&self.offsets[wanted.clone()]).map(|(at, offset)| time(at, *offset)));
+        times.extend(
+            wanted
+                .clone()
+                .zip(&self.offsets[wanted.clone()])
+                .map(|(at, offset)| time(at, *offset)),
+        );
         match self.power {
             Some(power) if self.numbers.is_whole(count) => {
-                values.extend(self.numbers.items[wanted].iter().map(|number| *number as f64 / power));
+                values.extend(
+                    self.numbers.items[wanted]
+                        .iter()
+                        .map(|number| *number as f64 / power),
+                );
             }
-            None if self.floats.is_whole(count) => values.extend_from_slice(&self.floats.items[wanted]),
+            None if self.floats.is_whole(count) => {
+                values.extend_from_slice(&self.floats.items[wanted])
+            }
             None if self.floats.items.is_empty() && self.numbers.is_whole(count) => {
-                values.extend(self.numbers.items[wanted].iter().map(|number| *number as f64));
+                values.extend(
+                    self.numbers.items[wanted]
+                        .iter()
+                        .map(|number| *number as f64),
+                );
             }
             power => self.append_mixed(wanted, power, ended, times, values),
         }
@@ -370,11 +510,22 @@ impl NumberRow<'_> {
         for (nth, at) in wanted.enumerate() {
             let number = self.numbers.get(at);
             let value = match power {
-                Some(power) => number.map(|number| number as f64 / power).or_else(|| self.floats.get(at)),
-                None => self.floats.get(at).or_else(|| number.map(|number| number as f64)),
+                Some(power) => number
+                    .map(|number| number as f64 / power)
+                    .or_else(|| self.floats.get(at)),
+                None => self
+                    .floats
+                    .get(at)
+                    .or_else(|| number.map(|number| number as f64)),
             };
-            let ends = || self.flags.get(at).is_some_and(|flags| flags & NO_RECORDED_VALUE != 0).then_some(ended);
-            // Skip a point that has no value and does not end its series. It may exist only to carry exemplars.
+            let ends = || {
+                self.flags
+                    .get(at)
+                    .is_some_and(|flags| flags & NO_RECORDED_VALUE != 0)
+                    .then_some(ended)
+            };
+            // Skip a point that has no value and does not end its series. It may exist only to
+            // carry exemplars.
             if let Some(value) = value.or_else(ends) {
                 values.push(value);
                 times[kept] = times[first + nth];
@@ -389,5 +540,9 @@ impl NumberRow<'_> {
 #[inline]
 pub fn to_millis(nanos: i64) -> i64 {
     // Unsigned division is faster.
-    if nanos >= 0 { (nanos as u64 / 1_000_000) as i64 } else { nanos.div_euclid(1_000_000) }
+    if nanos >= 0 {
+        (nanos as u64 / 1_000_000) as i64
+    } else {
+        nanos.div_euclid(1_000_000)
+    }
 }

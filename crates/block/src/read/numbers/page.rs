@@ -7,7 +7,8 @@ use zstd::bulk::Decompressor;
 
 /// The maximum page size in bytes. A page that claims more is damaged.
 const MOST_BYTES: usize = 1 << 30;
-/// The maximum number of values in a page. It needs its own limit, because a few bytes can claim any count.
+/// The maximum number of values in a page. It needs its own limit, because a few bytes can claim
+/// any count.
 const MOST_VALUES: usize = 1 << 24;
 /// The maximum nesting depth of Thrift structures.
 const MOST_DEPTH: u32 = 16;
@@ -24,14 +25,16 @@ const SET: u8 = 10;
 const STRUCT: u8 = 12;
 
 thread_local! {
-    /// Each thread reuses one decompressor, because creating one takes longer than decompressing a page.
+    /// Each thread reuses one decompressor, because creating one takes longer than decompressing a
+    /// page.
     static DECOMPRESSOR: RefCell<Option<Decompressor<'static>>> = const { RefCell::new(None) };
 }
 
 /// A page whose levels and values are not decoded yet.
 pub(super) struct Page {
     pub encoding: Encoding,
-    /// The number of values, including nulls, in a data page, or the number of entries in a dictionary page.
+    /// The number of values, including nulls, in a data page, or the number of entries in a
+    /// dictionary page.
     pub count: usize,
     pub bytes: Vec<u8>,
 }
@@ -50,12 +53,17 @@ const DATA: i64 = 0;
 const DICTIONARY: i64 = 2;
 
 impl Page {
-    /// Reads a page's header and body. Returns `None` if the page is damaged or of an unsupported type.
+    /// Reads a page's header and body. Returns `None` if the page is damaged or of an unsupported
+    /// type.
     pub fn read(bytes: &[u8], compression: Compression) -> Option<Page> {
         let mut thrift = Thrift { bytes };
         let header = Header::read(&mut thrift)?;
-        let body = thrift.bytes.get(..usize::try_from(header.compressed).ok()?)?;
-        let size = usize::try_from(header.uncompressed).ok().filter(|size| *size <= MOST_BYTES)?;
+        let body = thrift
+            .bytes
+            .get(..usize::try_from(header.compressed).ok()?)?;
+        let size = usize::try_from(header.uncompressed)
+            .ok()
+            .filter(|size| *size <= MOST_BYTES)?;
         let bytes = match compression {
             Compression::UNCOMPRESSED => body.to_vec(),
             Compression::ZSTD(_) => decompress(body, size)?,
@@ -69,9 +77,19 @@ impl Page {
             _ => return None,
         };
         // A dictionary page is always plain-encoded, whichever encoding its header names.
-        let encoding = if header.kind == DICTIONARY { Encoding::PLAIN } else { encoding };
-        let count = usize::try_from(header.count).ok().filter(|count| *count <= MOST_VALUES)?;
-        Some(Page { encoding, count, bytes })
+        let encoding = if header.kind == DICTIONARY {
+            Encoding::PLAIN
+        } else {
+            encoding
+        };
+        let count = usize::try_from(header.count)
+            .ok()
+            .filter(|count| *count <= MOST_VALUES)?;
+        Some(Page {
+            encoding,
+            count,
+            bytes,
+        })
     }
 }
 
@@ -80,7 +98,10 @@ fn decompress(body: &[u8], size: usize) -> Option<Vec<u8>> {
         if kept.is_none() {
             *kept = Some(Decompressor::new().ok()?);
         }
-        kept.as_mut()?.decompress(body, size).ok().filter(|bytes| bytes.len() == size)
+        kept.as_mut()?
+            .decompress(body, size)
+            .ok()
+            .filter(|bytes| bytes.len() == size)
     })
 }
 
@@ -93,7 +114,8 @@ impl Header {
                 1 => header.kind = thrift.int()?,
                 2 => header.uncompressed = thrift.int()?,
                 3 => header.compressed = thrift.int()?,
-                // Data and dictionary page headers both start with the value count and the encoding.
+                // Data and dictionary page headers both start with the value count and the
+                // encoding.
                 5 | 7 if kind == STRUCT => header.values(thrift)?,
                 _ => thrift.skip(kind, 0)?,
             }
@@ -131,7 +153,8 @@ impl Thrift<'_> {
         Some((value >> 1) as i64 ^ -((value & 1) as i64))
     }
 
-    /// Returns the next field's type and advances the field number. The inner `None` marks the end of a structure.
+    /// Returns the next field's type and advances the field number. The inner `None` marks the end
+    /// of a structure.
     #[allow(clippy::option_option)]
     fn field(&mut self, number: &mut i64) -> Option<Option<u8>> {
         let head = self.byte()?;
@@ -213,18 +236,29 @@ mod tests {
 
     #[test]
     fn headers_are_read_past_what_is_unknown() {
-        // The header of a data page (type 0) with 77 delta-encoded values, a CRC and statistics. The page has 300
-        // bytes, or 200 when compressed.
+        // The header of a data page (type 0) with 77 delta-encoded values, a CRC and statistics.
+        // The page has 300 bytes, or 200 when compressed.
         let header = [
-            0x15, 0, 0x15, 0xd8, 4, 0x15, 0x90, 3, 0x15, 9, 0x1c, 0x15, 0x9a, 1, 0x15, 10, 0x15, 6, 0x15, 6, 0x1c,
-            0x18, 2, b'a', b'b', 0x19, 0x25, 2, 4, 0x11, 0, 0, 0,
+            0x15, 0, 0x15, 0xd8, 4, 0x15, 0x90, 3, 0x15, 9, 0x1c, 0x15, 0x9a, 1, 0x15, 10, 0x15, 6,
+            0x15, 6, 0x1c, 0x18, 2, b'a', b'b', 0x19, 0x25, 2, 4, 0x11, 0, 0, 0,
         ];
         let mut thrift = Thrift { bytes: &header };
         let read = Header::read(&mut thrift);
-        let expected = Header { kind: DATA, uncompressed: 300, compressed: 200, count: 77, encoding: 5 };
+        let expected = Header {
+            kind: DATA,
+            uncompressed: 300,
+            compressed: 200,
+            count: 77,
+            encoding: 5,
+        };
         assert_eq!((read, thrift.bytes.len()), (Some(expected), 0));
         for length in 0..header.len() {
-            assert_eq!(Header::read(&mut Thrift { bytes: &header[..length] }), None);
+            assert_eq!(
+                Header::read(&mut Thrift {
+                    bytes: &header[..length]
+                }),
+                None
+            );
         }
     }
 }

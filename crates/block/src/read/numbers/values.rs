@@ -28,7 +28,11 @@ impl Value for i64 {
 
     fn from_packed(value: i64, width: usize) -> Self {
         // 32-bit integers wrap at 32 bits.
-        if width == 4 { i64::from(value as i32) } else { value }
+        if width == 4 {
+            i64::from(value as i32)
+        } else {
+            value
+        }
     }
 }
 
@@ -54,21 +58,36 @@ pub(super) fn plain<T: Value>(bytes: &[u8], wanted: Range<usize>, width: usize) 
 }
 
 /// Decodes the `wanted` values from the byte-stream-split encoding.
-pub(super) fn byte_stream_split<T: Value>(bytes: &[u8], total: usize, wanted: Range<usize>) -> Option<Vec<T>> {
+pub(super) fn byte_stream_split<T: Value>(
+    bytes: &[u8],
+    total: usize,
+    wanted: Range<usize>,
+) -> Option<Vec<T>> {
     let bytes = bytes.get(..total.checked_mul(8)?)?;
     if total == 0 {
         return wanted.is_empty().then(Vec::new);
     }
-    let mut streams = bytes.chunks_exact(total).map(|stream| stream.get(wanted.clone()));
+    let mut streams = bytes
+        .chunks_exact(total)
+        .map(|stream| stream.get(wanted.clone()));
     let streams: [&[u8]; 8] = std::array::from_fn(|_| streams.next().flatten().unwrap_or_default());
     if streams[0].len() != wanted.len() {
         return None;
     }
-    Some((0..wanted.len()).map(|at| T::from_plain(&streams.map(|stream| stream[at]))).collect())
+    Some(
+        (0..wanted.len())
+            .map(|at| T::from_plain(&streams.map(|stream| stream[at])))
+            .collect(),
+    )
 }
 
 /// Decodes the `wanted` integers from the delta encoding.
-pub(super) fn delta<T: Value>(mut bytes: &[u8], total: usize, wanted: Range<usize>, width: usize) -> Option<Vec<T>> {
+pub(super) fn delta<T: Value>(
+    mut bytes: &[u8],
+    total: usize,
+    wanted: Range<usize>,
+    width: usize,
+) -> Option<Vec<T>> {
     let block = usize::try_from(varint(&mut bytes)?).ok()?;
     let parts = usize::try_from(varint(&mut bytes)?).ok()?;
     let told = usize::try_from(varint(&mut bytes)?).ok()?;
@@ -78,7 +97,12 @@ pub(super) fn delta<T: Value>(mut bytes: &[u8], total: usize, wanted: Range<usiz
         return None;
     }
     // Do not trust the count: limit the allocation by the size of the page.
-    let mut values = Vec::with_capacity(wanted.len().min(bytes.len().saturating_mul(per_part)).saturating_add(1));
+    let mut values = Vec::with_capacity(
+        wanted
+            .len()
+            .min(bytes.len().saturating_mul(per_part))
+            .saturating_add(1),
+    );
     if wanted.start == 0 {
         values.push(T::from_packed(last, width));
     }
@@ -100,7 +124,9 @@ pub(super) fn delta<T: Value>(mut bytes: &[u8], total: usize, wanted: Range<usiz
             let deltas = &mut deltas[..taken];
             unpack(part, u32::from(*bits), deltas)?;
             let (passed, wanted) = deltas.split_at(wanted.start.saturating_sub(at).min(taken));
-            let passed = (passed.len() as i64).wrapping_mul(least).wrapping_add(sum(passed));
+            let passed = (passed.len() as i64)
+                .wrapping_mul(least)
+                .wrapping_add(sum(passed));
             last = last.wrapping_add(passed);
             values.extend(wanted.iter().map(|delta| {
                 last = last.wrapping_add(least).wrapping_add(*delta as i64);
@@ -113,7 +139,9 @@ pub(super) fn delta<T: Value>(mut bytes: &[u8], total: usize, wanted: Range<usiz
 }
 
 fn sum(deltas: &[u64]) -> i64 {
-    deltas.iter().fold(0, |sum: i64, delta| sum.wrapping_add(*delta as i64))
+    deltas
+        .iter()
+        .fold(0, |sum: i64, delta| sum.wrapping_add(*delta as i64))
 }
 
 fn zigzag(value: u64) -> i64 {
@@ -149,7 +177,8 @@ const UNPACK: [Unpack; 64] = {
 /// The maximum number of bytes read for eight values. The last value is read as a word plus a byte.
 const EIGHT: usize = 64 + 9;
 
-/// Eight values take exactly `BITS` bytes, so the offsets within each group are compile-time constants.
+/// Eight values take exactly `BITS` bytes, so the offsets within each group are compile-time
+/// constants.
 fn unpack_all<const BITS: usize>(bytes: &[u8], values: &mut [u64]) {
     let (eights, rest) = values.as_chunks_mut::<8>();
     let mut left = bytes;
@@ -178,7 +207,11 @@ fn unpack_eight<const BITS: usize>(bytes: &[u8; EIGHT]) -> [u64; 8] {
         let (byte, shift) = (nth * BITS / 8, nth * BITS % 8);
         let word: [u8; 8] = std::array::from_fn(|at| bytes[byte + at]);
         let low = u64::from_le_bytes(word) >> shift;
-        let high = if shift + BITS > 64 { u64::from(bytes[byte + 8]) << (64 - shift) } else { 0 };
+        let high = if shift + BITS > 64 {
+            u64::from(bytes[byte + 8]) << (64 - shift)
+        } else {
+            0
+        };
         (low | high) & (u64::MAX >> (64 - BITS))
     })
 }
@@ -198,7 +231,10 @@ pub(super) fn runs(mut bytes: &[u8], bits: u32) -> impl Iterator<Item = Run<'_>>
         let count = usize::try_from(head >> 1).ok()?;
         if head & 1 == 0 {
             let value = bytes.split_off(..(bits as usize).div_ceil(8))?;
-            let value = value.iter().rev().fold(0, |value, byte| value << 8 | u64::from(*byte));
+            let value = value
+                .iter()
+                .rev()
+                .fold(0, |value, byte| value << 8 | u64::from(*byte));
             return Some(Run::Repeated(value, count));
         }
         let values = count.checked_mul(8)?;
@@ -219,7 +255,8 @@ pub(super) enum Piece<'a> {
     Each(&'a [u64]),
 }
 
-/// Decodes the wanted values run by run. Returns `None` if there are too few values or the callback rejects them.
+/// Decodes the wanted values run by run. Returns `None` if there are too few values or the callback
+/// rejects them.
 pub(super) fn hybrid(
     bytes: &[u8],
     bits: u32,
@@ -248,7 +285,9 @@ pub(super) fn hybrid(
                 while at < last {
                     let count = (last - at).min(GROUP);
                     unpack(groups.next()?, bits, &mut group[..count])?;
-                    take(Piece::Each(&group[first.saturating_sub(at).min(count)..count]))?;
+                    take(Piece::Each(
+                        &group[first.saturating_sub(at).min(count)..count],
+                    ))?;
                     at += count;
                 }
             }
@@ -271,7 +310,12 @@ pub(super) fn listed(bytes: &[u8], bits: u32, wanted: Range<usize>) -> Option<Ve
 }
 
 /// Decodes dictionary indexes and returns the values that they refer to.
-pub(super) fn looked_up<T: Value>(bytes: &[u8], bits: u32, wanted: Range<usize>, entries: &[T]) -> Option<Vec<T>> {
+pub(super) fn looked_up<T: Value>(
+    bytes: &[u8],
+    bits: u32,
+    wanted: Range<usize>,
+    entries: &[T],
+) -> Option<Vec<T>> {
     let entry = |number: u64| entries.get(usize::try_from(number).ok()?).copied();
     let mut values = Vec::with_capacity(wanted.len().min(1 << 20));
     hybrid(bytes, bits, wanted, |some| {
@@ -299,9 +343,14 @@ mod tests {
     #[test]
     fn packed_values_come_back() {
         for bits in 0..=64u32 {
-            let mask = if bits == 0 { 0 } else { u64::MAX >> (64 - bits) };
-            let values: Vec<u64> =
-                (0..77u64).map(|n| n.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(9) & mask).collect();
+            let mask = if bits == 0 {
+                0
+            } else {
+                u64::MAX >> (64 - bits)
+            };
+            let values: Vec<u64> = (0..77u64)
+                .map(|n| n.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(9) & mask)
+                .collect();
             let mut packed = vec![0u8; (77 * bits as usize).div_ceil(8)];
             for (at, value) in values.iter().enumerate() {
                 for bit in 0..bits as usize {
@@ -331,7 +380,10 @@ mod tests {
         assert_eq!(listed(&bytes, 3, 0..12), None);
         assert_eq!(listed(&bytes[..5], 3, 0..11), None);
         // Whole groups are skipped.
-        let long: Vec<u8> = [0x33].into_iter().chain((0..=255).cycle().take(25 * 9)).collect();
+        let long: Vec<u8> = [0x33]
+            .into_iter()
+            .chain((0..=255).cycle().take(25 * 9))
+            .collect();
         let all = listed(&long, 9, 0..200).unwrap();
         for (first, end) in [(64, 65), (63, 129), (130, 200), (199, 200), (128, 128)] {
             assert_eq!(listed(&long, 9, first..end).unwrap(), all[first..end]);

@@ -25,9 +25,13 @@ const KINDS: [&str; 5] = ["counter", "gauge", "histogram", "summary", "untyped"]
 
 /// Parses the text, and returns the metric families by name.
 pub fn read(body: &[u8]) -> Result<BTreeMap<String, Family>, Wrong> {
-    parse(str::from_utf8(body).map_err(|error| Wrong {
-        line: body[..error.valid_up_to()].split(|byte| *byte == b'\n').count(),
-        message: "it is not UTF-8".into(),
+    parse(str::from_utf8(body).map_err(|error| {
+        Wrong {
+            line: body[..error.valid_up_to()]
+                .split(|byte| *byte == b'\n')
+                .count(),
+            message: "it is not UTF-8".into(),
+        }
     })?)
 }
 
@@ -35,7 +39,10 @@ pub(super) fn parse(text: &str) -> Result<BTreeMap<String, Family>, Wrong> {
     let mut families: BTreeMap<String, Family> = BTreeMap::new();
     let mut seen: HashSet<String> = HashSet::new();
     for (at, line) in text.lines().enumerate() {
-        let wrong = |message: String| Wrong { line: at + 1, message };
+        let wrong = |message: String| Wrong {
+            line: at + 1,
+            message,
+        };
         let line = line.trim();
         match line.strip_prefix('#') {
             _ if line.is_empty() => {}
@@ -43,12 +50,17 @@ pub(super) fn parse(text: &str) -> Result<BTreeMap<String, Family>, Wrong> {
             None => {
                 let sample = sample(line).map_err(wrong)?;
                 if !seen.insert(sample.series()) {
-                    return Err(wrong(format!("the series {} is there twice", sample.series())));
+                    return Err(wrong(format!(
+                        "the series {} is there twice",
+                        sample.series()
+                    )));
                 }
                 let name = family_of(&sample.name, &families);
                 let family = families.entry(name).or_default();
                 family.samples += 1;
-                family.labels.extend(sample.labels.into_iter().map(|(name, _)| name));
+                family
+                    .labels
+                    .extend(sample.labels.into_iter().map(|(name, _)| name));
             }
         }
     }
@@ -58,7 +70,11 @@ pub(super) fn parse(text: &str) -> Result<BTreeMap<String, Family>, Wrong> {
 
 fn comment(text: &str, families: &mut BTreeMap<String, Family>) -> Result<(), String> {
     let mut parts = text.splitn(3, [' ', '\t']);
-    let (keyword, name, rest) = (parts.next(), parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
+    let (keyword, name, rest) = (
+        parts.next(),
+        parts.next().unwrap_or_default(),
+        parts.next().unwrap_or_default(),
+    );
     if !matches!(keyword, Some("HELP" | "TYPE")) {
         return Ok(());
     }
@@ -77,7 +93,10 @@ fn comment(text: &str, families: &mut BTreeMap<String, Family>) -> Result<(), St
     }
     let kind = rest.trim();
     if !KINDS.contains(&kind) {
-        return Err(format!("the TYPE of {name} is {kind:?}: it is one of {}", KINDS.join(", ")));
+        return Err(format!(
+            "the TYPE of {name} is {kind:?}: it is one of {}",
+            KINDS.join(", ")
+        ));
     }
     match family.kind.replace(kind.to_owned()) {
         Some(_) => Err(format!("{name} has a second TYPE")),
@@ -88,9 +107,11 @@ fn comment(text: &str, families: &mut BTreeMap<String, Family>) -> Result<(), St
 /// Finds the family of a sample, whose name may have a suffix.
 fn family_of(name: &str, families: &BTreeMap<String, Family>) -> String {
     let kind = |name: &str| families.get(name).and_then(|family| family.kind.as_deref());
-    for (suffix, kinds) in
-        [("_bucket", &["histogram"][..]), ("_sum", &["histogram", "summary"]), ("_count", &["histogram", "summary"])]
-    {
+    for (suffix, kinds) in [
+        ("_bucket", &["histogram"][..]),
+        ("_sum", &["histogram", "summary"]),
+        ("_count", &["histogram", "summary"]),
+    ] {
         if let Some(base) = name.strip_suffix(suffix)
             && kind(base).is_some_and(|kind| kinds.contains(&kind))
         {
@@ -107,14 +128,20 @@ struct Sample {
 
 impl Sample {
     fn series(&self) -> String {
-        let mut labels: Vec<String> = self.labels.iter().map(|(name, value)| format!("{name}={value:?}")).collect();
+        let mut labels: Vec<String> = self
+            .labels
+            .iter()
+            .map(|(name, value)| format!("{name}={value:?}"))
+            .collect();
         labels.sort();
         format!("{}{{{}}}", self.name, labels.join(","))
     }
 }
 
 fn sample(line: &str) -> Result<Sample, String> {
-    let end = line.find(['{', ' ', '\t']).ok_or_else(|| format!("{line:?} has no value"))?;
+    let end = line
+        .find(['{', ' ', '\t'])
+        .ok_or_else(|| format!("{line:?} has no value"))?;
     let (name, mut rest) = (line[..end].to_owned(), &line[end..]);
     if !is_name(&name, true) {
         return Err(format!("{name:?} names no metric"));
@@ -124,14 +151,20 @@ fn sample(line: &str) -> Result<Sample, String> {
         (labels, rest) = self::labels(inside)?;
     }
     let mut numbers = rest.split_whitespace();
-    let value = numbers.next().ok_or_else(|| format!("{name} has no value"))?;
+    let value = numbers
+        .next()
+        .ok_or_else(|| format!("{name} has no value"))?;
     if !is_float(value) {
-        return Err(format!("the value of {name} is {value:?}, which is no number"));
+        return Err(format!(
+            "the value of {name} is {value:?}, which is no number"
+        ));
     }
     if let Some(time) = numbers.next()
         && time.parse::<i64>().is_err()
     {
-        return Err(format!("the time of {name} is {time:?}, which is no number of milliseconds"));
+        return Err(format!(
+            "the time of {name} is {time:?}, which is no number of milliseconds"
+        ));
     }
     match numbers.next() {
         Some(more) => Err(format!("{more:?} follows the time of {name}")),
@@ -158,8 +191,12 @@ fn labels(mut text: &str) -> Result<(Pairs, &str), String> {
         if labels.iter().any(|(known, _)| known == name) {
             return Err(format!("the label {name} is there twice"));
         }
-        let inside = rest.trim_start().strip_prefix('"').ok_or_else(|| format!("the label {name} has no quotes"))?;
-        let (value, rest) = quoted(inside).ok_or_else(|| format!("the label {name} is not well quoted"))?;
+        let inside = rest
+            .trim_start()
+            .strip_prefix('"')
+            .ok_or_else(|| format!("the label {name} has no quotes"))?;
+        let (value, rest) =
+            quoted(inside).ok_or_else(|| format!("the label {name} is not well quoted"))?;
         labels.push((name.to_owned(), value));
         text = rest.trim_start();
         match text.strip_prefix(',') {
@@ -192,12 +229,16 @@ fn is_float(text: &str) -> bool {
     // Go reads these names in any case, and knows no other words.
     let word = text.trim_start_matches(['+', '-']).to_ascii_lowercase();
     matches!(word.as_str(), "nan" | "inf" | "infinity")
-        || (text.parse::<f64>().is_ok() && word.starts_with(|c: char| c.is_ascii_digit() || c == '.'))
+        || (text.parse::<f64>().is_ok()
+            && word.starts_with(|c: char| c.is_ascii_digit() || c == '.'))
 }
 
 fn is_name(name: &str, metric: bool) -> bool {
     let fits = |(at, c): (usize, char)| {
-        c.is_ascii_alphabetic() || c == '_' || (metric && c == ':') || (at > 0 && c.is_ascii_digit())
+        c.is_ascii_alphabetic()
+            || c == '_'
+            || (metric && c == ':')
+            || (at > 0 && c.is_ascii_digit())
     };
     !name.is_empty() && name.chars().enumerate().all(fits)
 }
@@ -215,7 +256,10 @@ mod tests {
         let families = parse(text).unwrap();
         assert_eq!(families.keys().collect::<Vec<_>>(), ["a_seconds", "b"]);
         assert_eq!(families["a_seconds"].help.as_deref(), Some("How long."));
-        assert_eq!(families["b"].labels, BTreeSet::from(["x".to_owned(), "y".to_owned()]));
+        assert_eq!(
+            families["b"].labels,
+            BTreeSet::from(["x".to_owned(), "y".to_owned()])
+        );
     }
 
     #[test]
@@ -240,7 +284,10 @@ mod tests {
             ("# TYPE a number", 1, "one of counter"),
         ] {
             let wrong = parse(text).unwrap_err();
-            assert!(wrong.line == line && wrong.message.contains(word), "{text:?}: {wrong:?}");
+            assert!(
+                wrong.line == line && wrong.message.contains(word),
+                "{text:?}: {wrong:?}"
+            );
         }
     }
 }

@@ -13,8 +13,8 @@ use clap::Subcommand;
 /// What to check.
 #[derive(Subcommand)]
 pub enum CheckCommand {
-    /// Read metrics in Prometheus' text format from standard input. Report names, types and help texts that break
-    /// Prometheus' conventions. The exit code is 3 if there are any.
+    /// Read metrics in Prometheus' text format from standard input. Report names, types and help
+    /// texts that break Prometheus' conventions. The exit code is 3 if there are any.
     Metrics,
 }
 
@@ -25,7 +25,9 @@ const UNCONVENTIONAL: u8 = 3;
 pub fn run(command: &CheckCommand) -> Result<u8> {
     let CheckCommand::Metrics = command;
     let mut body = Vec::new();
-    std::io::stdin().read_to_end(&mut body).context("reading standard input")?;
+    std::io::stdin()
+        .read_to_end(&mut body)
+        .context("reading standard input")?;
     let metrics = match exposition::read(&body) {
         Ok(metrics) => metrics,
         Err(error) if is_scraped_whole(&body) => {
@@ -42,7 +44,11 @@ pub fn run(command: &CheckCommand) -> Result<u8> {
         println!("{} {}", problem.metric, problem.text);
     }
     eprintln!("{} metrics, {} problems", metrics.len(), problems.len());
-    Ok(if problems.is_empty() { 0 } else { UNCONVENTIONAL })
+    Ok(if problems.is_empty() {
+        0
+    } else {
+        UNCONVENTIONAL
+    })
 }
 
 /// Returns whether a scrape would keep every sample.
@@ -53,9 +59,19 @@ fn is_scraped_whole(body: &[u8]) -> bool {
 
         fn sample(&mut self, sample: &Sample<'_, 'b>) -> Result<(), String> {
             let labels = BTreeMap::from_iter(sample.labels.iter().cloned());
-            let is_new = labels.len() == sample.labels.len() && self.0.insert(format!("{}{labels:?}", sample.name));
+            let is_new = labels.len() == sample.labels.len()
+                && self.0.insert(format!("{}{labels:?}", sample.name));
             is_new.then_some(()).ok_or_else(String::new)
         }
     }
-    parse(body, Format::Text, Wanted { native: false, classic: true }, &mut Distinct(HashSet::new())).is_ok()
+    parse(
+        body,
+        Format::Text,
+        Wanted {
+            native: false,
+            classic: true,
+        },
+        &mut Distinct(HashSet::new()),
+    )
+    .is_ok()
 }

@@ -1,7 +1,7 @@
 //! Records which requests the server has stored in full, so that a repeated import skips them.
 //!
-//! The file has a header, and then lines `stored HASH` and `salt NUMBER`. It is not synced, because a lost line only
-//! causes a request to be sent again.
+//! The file has a header, and then lines `stored HASH` and `salt NUMBER`. It is not synced, because
+//! a lost line only causes a request to be sent again.
 
 use std::collections::HashSet;
 use std::fs::File;
@@ -18,7 +18,8 @@ pub struct Journal {
     file: Option<File>,
     /// The hashes of the requests that earlier runs have stored.
     stored: HashSet<String>,
-    /// The start of each idempotency key. The next run keeps it, so the server recognises an interrupted request.
+    /// The start of each idempotency key. The next run keeps it, so the server recognises an
+    /// interrupted request.
     salt: String,
 }
 
@@ -27,7 +28,9 @@ impl Journal {
     pub fn open(path: Option<&Path>) -> Result<Self> {
         let mut journal = Journal::default();
         if let Some(path) = path {
-            journal.load(path).with_context(|| format!("--journal {}", path.display()))?;
+            journal
+                .load(path)
+                .with_context(|| format!("--journal {}", path.display()))?;
         }
         if journal.salt.is_empty() {
             journal.change_keys()?;
@@ -47,19 +50,27 @@ impl Journal {
         format!("{}-{hash}", self.salt)
     }
 
-    /// Gives all requests new keys. A partly rejected request needs one, or the server could drop it as a repeat.
+    /// Gives all requests new keys. A partly rejected request needs one, or the server could drop
+    /// it as a repeat.
     pub fn change_keys(&mut self) -> Result<()> {
         self.salt = seam::random().to_string();
         self.append(&format!("salt {}", self.salt))
     }
 
     fn load(&mut self, path: &Path) -> Result<()> {
-        let mut file = File::options().read(true).append(true).create(true).open(path)?;
+        let mut file = File::options()
+            .read(true)
+            .append(true)
+            .create(true)
+            .open(path)?;
         let mut header = Vec::new();
         if (&file).take(HEADER.len() as u64).read_to_end(&mut header)? == 0 {
             file.write_all(HEADER.as_bytes())?;
         } else {
-            ensure!(header == HEADER.as_bytes(), "the file is not a journal. Name a new file");
+            ensure!(
+                header == HEADER.as_bytes(),
+                "the file is not a journal. Name a new file"
+            );
         }
         for line in BufReader::new(&file).lines() {
             match line?.split_once(' ') {
@@ -73,8 +84,12 @@ impl Journal {
     }
 
     fn append(&mut self, line: &str) -> Result<()> {
-        let Some(file) = &mut self.file else { return Ok(()) };
-        // The line break comes first, so that a line that was cut off by a crash does not spoil the next one.
-        file.write_all(format!("\n{line}").as_bytes()).context("cannot write to --journal")
+        let Some(file) = &mut self.file else {
+            return Ok(());
+        };
+        // The line break comes first, so that a line that was cut off by a crash does not spoil the
+        // next one.
+        file.write_all(format!("\n{line}").as_bytes())
+            .context("cannot write to --journal")
     }
 }

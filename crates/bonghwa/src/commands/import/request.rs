@@ -1,5 +1,5 @@
-//! Builds remote write 2.0 requests of a limited size. The same samples always give the same bytes, so the journal can
-//! recognise a repeated request.
+//! Builds remote write 2.0 requests of a limited size. The same samples always give the same bytes,
+//! so the journal can recognise a repeated request.
 
 use std::collections::{BTreeMap, HashMap};
 use std::mem::take;
@@ -59,7 +59,13 @@ struct Draft {
 
 impl RequestWriter {
     pub fn new(queue: mpsc::Sender<Request>) -> Self {
-        Self { queue, window_start: 0, labels: Vec::new(), series: TimeSeries::default(), draft: Draft::default() }
+        Self {
+            queue,
+            window_start: 0,
+            labels: Vec::new(),
+            series: TimeSeries::default(),
+            draft: Draft::default(),
+        }
     }
 
     /// Returns whether the sender has stopped.
@@ -74,7 +80,10 @@ impl RequestWriter {
 
     pub fn start_series(&mut self, labels: &BTreeMap<&[u8], &[u8]>) {
         self.end_series();
-        self.labels = labels.iter().flat_map(|(name, value)| [name.to_vec(), value.to_vec()]).collect();
+        self.labels = labels
+            .iter()
+            .flat_map(|(name, value)| [name.to_vec(), value.to_vec()])
+            .collect();
     }
 
     /// Adds a sample to the current series.
@@ -105,9 +114,15 @@ impl RequestWriter {
     /// Queues the collected samples.
     pub fn flush(&mut self) {
         self.end_series();
-        let Draft { message, samples, .. } = take(&mut self.draft);
+        let Draft {
+            message, samples, ..
+        } = take(&mut self.draft);
         if samples > 0 {
-            let request = Request { message: message.encode_to_vec(), samples, window_start: self.window_start };
+            let request = Request {
+                message: message.encode_to_vec(),
+                samples,
+                window_start: self.window_start,
+            };
             // If the queue is closed, the sender reports the reason.
             let _ = self.queue.blocking_send(request);
         }
@@ -119,7 +134,11 @@ impl RequestWriter {
         }
         // The first symbol must be the empty text.
         self.draft.symbol(b"");
-        self.series.labels_refs = self.labels.iter().map(|text| self.draft.symbol(text)).collect();
+        self.series.labels_refs = self
+            .labels
+            .iter()
+            .map(|text| self.draft.symbol(text))
+            .collect();
         self.draft.message.timeseries.push(take(&mut self.series));
     }
 }

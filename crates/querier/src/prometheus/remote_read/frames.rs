@@ -1,4 +1,5 @@
-//! The streamed response. Each frame holds a length, a checksum and a message of chunks. Frames are encoded on demand.
+//! The streamed response. Each frame holds a length, a checksum and a message of chunks. Frames are
+//! encoded on demand.
 
 use bonghwa_query::SeriesSamples;
 use bonghwa_timeseries::Labels;
@@ -31,16 +32,36 @@ struct Rest {
 }
 
 impl Frames {
-    /// Prepares the frames of a streamed response. Only float samples are included, not native histograms.
+    /// Prepares the frames of a streamed response. Only float samples are included, not native
+    /// histograms.
     pub(super) fn new(answers: Vec<Vec<SeriesSamples>>) -> Self {
-        Frames { answers: answers.into_iter().enumerate(), query: 0, series: Vec::new().into_iter(), current: None }
+        Frames {
+            answers: answers.into_iter().enumerate(),
+            query: 0,
+            series: Vec::new().into_iter(),
+            current: None,
+        }
     }
 
     fn current(&mut self) -> Option<&mut Rest> {
-        while self.current.as_ref().is_none_or(|rest| rest.done == rest.times.len()) {
+        while self
+            .current
+            .as_ref()
+            .is_none_or(|rest| rest.done == rest.times.len())
+        {
             match self.series.next() {
-                Some(SeriesSamples { labels, times, values, .. }) => {
-                    self.current = Some(Rest { labels, times, values, done: 0 });
+                Some(SeriesSamples {
+                    labels,
+                    times,
+                    values,
+                    ..
+                }) => {
+                    self.current = Some(Rest {
+                        labels,
+                        times,
+                        values,
+                        done: 0,
+                    });
                 }
                 None => {
                     let (query, series) = self.answers.next()?;
@@ -58,7 +79,10 @@ impl Iterator for Frames {
 
     fn next(&mut self) -> Option<Bytes> {
         let rest = self.current()?;
-        let mut series = ChunkedSeries { labels: labels(&rest.labels), chunks: Vec::new() };
+        let mut series = ChunkedSeries {
+            labels: labels(&rest.labels),
+            chunks: Vec::new(),
+        };
         let mut bytes = 0;
         while rest.done < rest.times.len() && bytes < FRAME_BYTES {
             let end = (rest.done + CHUNK_SAMPLES).min(rest.times.len());
@@ -66,10 +90,18 @@ impl Iterator for Frames {
             let data = xor::encode(times, values);
             bytes += data.len();
             let (min_time_ms, max_time_ms) = (times[0], times[times.len() - 1]);
-            series.chunks.push(Chunk { min_time_ms, max_time_ms, encoding: Chunk::XOR, data });
+            series.chunks.push(Chunk {
+                min_time_ms,
+                max_time_ms,
+                encoding: Chunk::XOR,
+                data,
+            });
             rest.done = end;
         }
-        let message = ChunkedReadResponse { chunked_series: vec![series], query_index: self.query };
+        let message = ChunkedReadResponse {
+            chunked_series: vec![series],
+            query_index: self.query,
+        };
         Some(frame(&message.encode_to_vec()))
     }
 }

@@ -54,7 +54,9 @@ impl ReadRequest {
             // Old clients list no accepted response types, and expect plain samples.
             [] => Ok(ResponseType::Samples),
             accepted => {
-                let found = accepted.iter().find_map(|number| known.into_iter().find(|kind| *kind as i32 == *number));
+                let found = accepted
+                    .iter()
+                    .find_map(|number| known.into_iter().find(|kind| *kind as i32 == *number));
                 found.ok_or_else(|| {
                     ApiError::bad(format!(
                         "accepted_response_types is {accepted:?}: it must have SAMPLES (0) or STREAMED_XOR_CHUNKS (1)"
@@ -139,7 +141,8 @@ pub(super) struct Histogram {
 /// A range of consecutive histogram buckets.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub(super) struct Span {
-    /// The gap after the previous range of histogram buckets. For the first range, it is the first bucket's index.
+    /// The gap after the previous range of histogram buckets. For the first range, it is the first
+    /// bucket's index.
     #[prost(sint32, tag = "1")]
     pub(super) offset: i32,
     #[prost(uint32, tag = "2")]
@@ -185,5 +188,11 @@ impl Chunk {
 
 /// Returns a series' labels as messages, sorted by name.
 pub(super) fn labels(labels: &bonghwa_timeseries::Labels) -> Vec<Label> {
-    labels.iter().map(|(name, value)| Label { name: name.to_owned(), value: value.to_owned() }).collect()
+    labels
+        .iter()
+        .map(|(name, value)| Label {
+            name: name.to_owned(),
+            value: value.to_owned(),
+        })
+        .collect()
 }

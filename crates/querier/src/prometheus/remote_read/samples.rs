@@ -32,27 +32,43 @@ fn field(out: &mut Vec<u8>, message: &[u8]) {
 }
 
 fn time_series(series: SeriesSamples) -> TimeSeries {
-    let SeriesSamples { labels, times, values, histograms } = series;
-    // Encode all histograms of a series with the same count type, integer or float. Clients would mistake a change of
-    // type for another series.
+    let SeriesSamples {
+        labels,
+        times,
+        values,
+        histograms,
+    } = series;
+    // Encode all histograms of a series with the same count type, integer or float. Clients would
+    // mistake a change of type for another series.
     let whole = histograms.iter().all(|(_, histogram)| is_whole(histogram));
-    let samples = times.into_iter().zip(values).map(|(timestamp, value)| Sample { value, timestamp });
+    let samples = times
+        .into_iter()
+        .zip(values)
+        .map(|(timestamp, value)| Sample { value, timestamp });
     TimeSeries {
         labels: message::labels(&labels),
         samples: samples.collect(),
-        histograms: histograms.iter().map(|(time, histogram)| native(*time, histogram, whole)).collect(),
+        histograms: histograms
+            .iter()
+            .map(|(time, histogram)| native(*time, histogram, whole))
+            .collect(),
     }
 }
 
 /// Returns whether all counts are whole numbers.
 fn is_whole(histogram: &Histogram) -> bool {
-    let buckets = histogram.positive.iter().chain(&histogram.negative).map(|bucket| bucket.1);
+    let buckets = histogram
+        .positive
+        .iter()
+        .chain(&histogram.negative)
+        .map(|bucket| bucket.1);
     let mut counts = buckets.chain([histogram.count, histogram.zero_count]);
     counts.all(|count| count.fract() == 0.0 && (0.0..EXACT).contains(&count))
 }
 
 fn native(timestamp: i64, histogram: &Histogram, whole: bool) -> message::Histogram {
-    let counts = |buckets: &[(i32, f64)]| buckets.iter().map(|bucket| bucket.1).collect::<Vec<f64>>();
+    let counts =
+        |buckets: &[(i32, f64)]| buckets.iter().map(|bucket| bucket.1).collect::<Vec<f64>>();
     let (positive, negative) = (counts(&histogram.positive), counts(&histogram.negative));
     let mut native = message::Histogram {
         sum: histogram.sum,
@@ -91,7 +107,10 @@ fn spans(buckets: &[(i32, f64)]) -> Vec<Span> {
     for (index, _) in buckets {
         match spans.last_mut() {
             Some(last) if *index == next => last.length += 1,
-            _ => spans.push(Span { offset: index.saturating_sub(next), length: 1 }),
+            _ => spans.push(Span {
+                offset: index.saturating_sub(next),
+                length: 1,
+            }),
         }
         next = index.saturating_add(1);
     }
@@ -101,7 +120,11 @@ fn spans(buckets: &[(i32, f64)]) -> Vec<Span> {
 /// Delta-encodes integer counts.
 fn deltas(counts: &[f64]) -> Vec<i64> {
     let before = std::iter::once(0.0).chain(counts.iter().copied());
-    counts.iter().zip(before).map(|(count, before)| *count as i64 - before as i64).collect()
+    counts
+        .iter()
+        .zip(before)
+        .map(|(count, before)| *count as i64 - before as i64)
+        .collect()
 }
 
 #[cfg(test)]
@@ -126,18 +149,36 @@ mod tests {
             labels: bonghwa_timeseries::Labels::new([("a", "b")]),
             times: vec![],
             values: vec![],
-            histograms: histograms.into_iter().zip(1..).map(|(histogram, time)| (time, Arc::new(histogram))).collect(),
+            histograms: histograms
+                .into_iter()
+                .zip(1..)
+                .map(|(histogram, time)| (time, Arc::new(histogram)))
+                .collect(),
         };
         let buckets = [(-2, 2.0), (-1, 5.0), (3, 1.0)];
         let whole = time_series(series(vec![histogram(&buckets, 10.0)]));
         let one = &whole.histograms[0];
-        assert_eq!((one.count_int, one.zero_count_int, one.timestamp), (Some(10), Some(1), 1));
+        assert_eq!(
+            (one.count_int, one.zero_count_int, one.timestamp),
+            (Some(10), Some(1), 1)
+        );
         let span = |offset, length| Span { offset, length };
         assert_eq!(one.positive_spans, [span(-2, 2), span(3, 1)]);
         assert_eq!(one.positive_deltas, [2, 3, -4]);
-        assert_eq!((&one.negative_spans[..], &one.negative_deltas[..]), (&[span(-1, 1)][..], &[1][..]));
-        let mixed = time_series(series(vec![histogram(&buckets, 10.0), histogram(&[(0, 0.5)], 2.5)]));
-        assert!(mixed.histograms.iter().all(|one| one.count_int.is_none() && one.positive_deltas.is_empty()));
+        assert_eq!(
+            (&one.negative_spans[..], &one.negative_deltas[..]),
+            (&[span(-1, 1)][..], &[1][..])
+        );
+        let mixed = time_series(series(vec![
+            histogram(&buckets, 10.0),
+            histogram(&[(0, 0.5)], 2.5),
+        ]));
+        assert!(
+            mixed
+                .histograms
+                .iter()
+                .all(|one| one.count_int.is_none() && one.positive_deltas.is_empty())
+        );
         assert_eq!(mixed.histograms[0].positive_counts, [2.0, 5.0, 1.0]);
     }
 }

@@ -1,5 +1,5 @@
-//! Chunks of floats as Prometheus' storage encodes them (`tsdb/docs/format/chunks.md`, "XOR chunk data"): times as
-//! deltas of deltas, values by the bits that differ from the value before.
+//! Chunks of floats as Prometheus' storage encodes them (`tsdb/docs/format/chunks.md`, "XOR chunk
+//! data"): times as deltas of deltas, values by the bits that differ from the value before.
 
 /// Encodes samples, at most 65,535, sorted by time.
 pub(super) fn encode(times: &[i64], values: &[f64]) -> Vec<u8> {
@@ -112,16 +112,22 @@ impl Value {
         // The count of leading zeros has five bits.
         let (leading, trailing) = (differs.leading_zeros().min(31), differs.trailing_zeros());
         match self.window {
-            Some((known_leading, known_trailing)) if leading >= known_leading && trailing >= known_trailing => {
+            Some((known_leading, known_trailing))
+                if leading >= known_leading && trailing >= known_trailing =>
+            {
                 out.bits(0, 1);
-                out.bits(differs >> known_trailing, 64 - known_leading - known_trailing);
+                out.bits(
+                    differs >> known_trailing,
+                    64 - known_leading - known_trailing,
+                );
             }
             _ => {
                 self.window = Some((leading, trailing));
                 let significant = 64 - leading - trailing;
                 out.bits(1, 1);
                 out.bits(leading.into(), 5);
-                // A length of 64 does not fit in six bits, so it is written as 0. A real length is never 0.
+                // A length of 64 does not fit in six bits, so it is written as 0. A real length is
+                // never 0.
                 out.bits(significant.into(), 6);
                 out.bits(differs >> trailing, significant);
             }

@@ -1,4 +1,5 @@
-//! Reads the series of one block. Cached labels select the rows, and only the samples of those rows are read.
+//! Reads the series of one block. Cached labels select the rows, and only the samples of those rows
+//! are read.
 
 use std::sync::Arc;
 
@@ -18,7 +19,8 @@ use crate::QueryError;
 
 /// How many granules are checked for metric names at a time.
 const GRANULES_BY_NAME: usize = 256;
-/// With at most this many uncached granules, labels are read without checking the label filters first.
+/// With at most this many uncached granules, labels are read without checking the label filters
+/// first.
 const FEW_GRANULES: usize = 4;
 /// How many granules are processed at a time. This bounds the memory for uncached labels.
 const GRANULES: usize = 16;
@@ -37,13 +39,19 @@ pub(super) struct Block<'a> {
 
 impl Block<'_> {
     /// Reads the selected series from these granules.
-    pub async fn read(&self, granules: &[RowRange], gather: &mut Gather<'_>) -> Result<(), QueryError> {
+    pub async fn read(
+        &self,
+        granules: &[RowRange],
+        gather: &mut Gather<'_>,
+    ) -> Result<(), QueryError> {
         let path: Arc<str> = self.reader.block().path.as_str().into();
         let named = match self.wanted.metric_names() {
             Some(names) => Some(self.named(&path, granules, &names, gather.cache()).await?),
             None => None,
         };
-        let granules = self.filtered(&path, named.as_deref().unwrap_or(granules), gather.cache()).await?;
+        let granules = self
+            .filtered(&path, named.as_deref().unwrap_or(granules), gather.cache())
+            .await?;
         for granules in granules.chunks(GRANULES) {
             if self.within.has_enough() {
                 break;
@@ -67,15 +75,25 @@ impl Block<'_> {
             let mut names = cache.names(path, granules);
             let unknown: Vec<RowRange> = missing(granules, &names);
             let mut read = self.names(&unknown).await?.into_iter();
-            for (granule, names) in granules.iter().zip(&mut names).filter(|(_, names)| names.is_none()) {
-                *names = read.next().inspect(|read| cache.keep_names(path, granule, read.clone()));
+            for (granule, names) in granules
+                .iter()
+                .zip(&mut names)
+                .filter(|(_, names)| names.is_none())
+            {
+                *names = read
+                    .next()
+                    .inspect(|read| cache.keep_names(path, granule, read.clone()));
             }
-            // Rows are sorted by name, so a granule usually begins with the name that the one before it ends with.
+            // Rows are sorted by name, so a granule usually begins with the name that the one
+            // before it ends with.
             let mut last: Option<(&str, bool)> = None;
             for (granule, names) in granules.iter().zip(&names) {
                 let may_be = names.iter().flat_map(|names| names.iter()).any(|name| {
-                    let known = last.filter(|(last, _)| *last == &**name).map(|(_, may_be)| may_be);
-                    let may_be = known.unwrap_or_else(|| wanted.iter().any(|wanted| may_be_called(name, wanted)));
+                    let known = last
+                        .filter(|(last, _)| *last == &**name)
+                        .map(|(_, may_be)| may_be);
+                    let may_be = known
+                        .unwrap_or_else(|| wanted.iter().any(|wanted| may_be_called(name, wanted)));
                     last.insert((name, may_be)).1
                 });
                 left.extend(may_be.then(|| granule.clone()));
@@ -91,12 +109,21 @@ impl Block<'_> {
         granules: &[RowRange],
         cache: OfTenant<'_>,
     ) -> Result<Vec<RowRange>, QueryError> {
-        let kept = if granules.len() > FEW_GRANULES { cache.has_rows(path, granules) } else { Vec::new() };
+        let kept = if granules.len() > FEW_GRANULES {
+            cache.has_rows(path, granules)
+        } else {
+            Vec::new()
+        };
         if kept.iter().filter(|kept| !**kept).count() <= FEW_GRANULES {
             return Ok(granules.to_vec());
         }
-        let of =
-            |which: bool| granules.iter().zip(&kept).filter(move |(_, kept)| **kept == which).map(|(g, _)| g.clone());
+        let of = |which: bool| {
+            granules
+                .iter()
+                .zip(&kept)
+                .filter(move |(_, kept)| **kept == which)
+                .map(|(g, _)| g.clone())
+        };
         let mut unknown: Vec<RowRange> = of(false).collect();
         for any in self.wanted.tokens() {
             unknown = self.reader.granules_with(unknown, &any).await?;
@@ -118,7 +145,10 @@ impl Block<'_> {
             }
             left -= 1;
             // Rows are sorted by name.
-            if let Some(names) = all.last_mut().filter(|names| names.last().is_none_or(|last| **last != *name)) {
+            if let Some(names) = all
+                .last_mut()
+                .filter(|names| names.last().is_none_or(|last| **last != *name))
+            {
                 names.push(name.into());
             }
         })
@@ -138,8 +168,13 @@ impl Block<'_> {
         let unknown = missing(granules, &rows);
         if !unknown.is_empty() {
             let mut read = self.read_identities(&unknown, gather).await?.into_iter();
-            for (granule, rows) in granules.iter().zip(&mut rows).filter(|(_, rows)| rows.is_none()) {
-                let of_granule: Rows = Granule::new(read.by_ref().take(granule.rows.len()).collect()).into();
+            for (granule, rows) in granules
+                .iter()
+                .zip(&mut rows)
+                .filter(|(_, rows)| rows.is_none())
+            {
+                let of_granule: Rows =
+                    Granule::new(read.by_ref().take(granule.rows.len()).collect()).into();
                 cache.keep_rows(path, granule, of_granule.clone());
                 *rows = Some(of_granule);
             }
@@ -147,19 +182,34 @@ impl Block<'_> {
         Ok(rows.into_iter().flatten().collect())
     }
 
-    /// Reads which series each row of these granules belongs to. Labels are read only for uncached series ids.
-    async fn read_identities(&self, granules: &[RowRange], gather: &mut Gather<'_>) -> Result<Vec<Known>, QueryError> {
+    /// Reads which series each row of these granules belongs to. Labels are read only for uncached
+    /// series ids.
+    async fn read_identities(
+        &self,
+        granules: &[RowRange],
+        gather: &mut Gather<'_>,
+    ) -> Result<Vec<Known>, QueryError> {
         let mut ids = Vec::with_capacity(granules.iter().map(|granule| granule.rows.len()).sum());
-        self.texts(granules, "series_id", |text| ids.push(columns::parse_id(text))).await?;
+        self.texts(granules, "series_id", |text| {
+            ids.push(columns::parse_id(text))
+        })
+        .await?;
         let mut known = gather.cache().series(&ids);
         let mut picked = Picked::new(0);
-        let rows = granules.iter().flat_map(|granule| granule.rows.clone().map(move |row| (granule.row_group, row)));
+        let rows = granules.iter().flat_map(|granule| {
+            granule
+                .rows
+                .clone()
+                .map(move |row| (granule.row_group, row))
+        });
         for (at, (row_group, row)) in rows.enumerate().filter(|(at, _)| known[*at].is_none()) {
             picked.push(row_group, row, at);
         }
         let of_labels: Vec<Column> = columns::of_labels().collect();
         let mut read = Vec::with_capacity(picked.rows.len());
-        let plan = self.reader.plan_rows(self.tenant, &of_labels, &picked.ranges)?;
+        let plan = self
+            .reader
+            .plan_rows(self.tenant, &of_labels, &picked.ranges)?;
         let mut batches = self.reader.scan(plan);
         while let Some(batch) = batches.try_next().await? {
             let columns = Columns::new(&batch)?;
@@ -169,20 +219,33 @@ impl Block<'_> {
         if read.len() != picked.rows.len() {
             return Err(lost_rows());
         }
-        for (at, identity) in picked.rows.into_iter().flatten().zip(gather.cache().keep_series(read)) {
+        for (at, identity) in picked
+            .rows
+            .into_iter()
+            .flatten()
+            .zip(gather.cache().keep_series(read))
+        {
             known[at] = Some(identity);
         }
         Ok(known.into_iter().map(Option::flatten).collect())
     }
 
     /// Reads the samples of those rows that are wanted.
-    async fn samples(&self, granules: &[RowRange], rows: &[Rows], gather: &mut Gather<'_>) -> Result<(), QueryError> {
+    async fn samples(
+        &self,
+        granules: &[RowRange],
+        rows: &[Rows],
+        gather: &mut Gather<'_>,
+    ) -> Result<(), QueryError> {
         let mut picked: Picked<&Identity> = Picked::new(GAP);
         let (mut numbers, mut distributions) = (false, false);
         for (granule, known) in granules.iter().zip(rows) {
             for at in gather.may_want(known) {
                 let (row, identity) = (granule.rows.start + at, &known.rows[at]);
-                let Some(identity) = identity.as_ref().filter(|identity| gather.wants(identity)) else { continue };
+                let Some(identity) = identity.as_ref().filter(|identity| gather.wants(identity))
+                else {
+                    continue;
+                };
                 if self.wanted.wants_samples() || identity.has_bounds() {
                     numbers |= identity.is_number();
                     distributions |= !identity.is_number();
@@ -207,7 +270,9 @@ impl Block<'_> {
         } else {
             vec![Column::List("buckets")]
         };
-        let mut batches = self.reader.scan(self.reader.plan_rows(self.tenant, &lists, &picked.ranges)?);
+        let mut batches =
+            self.reader
+                .scan(self.reader.plan_rows(self.tenant, &lists, &picked.ranges)?);
         let mut rows = picked.rows.into_iter();
         while let Some(batch) = batches.try_next().await? {
             let (samples, texts) = (Samples::new(&batch)?, Texts::of_distributions(&batch)?);
@@ -219,7 +284,11 @@ impl Block<'_> {
             self.within.check(gather)?;
             tokio::task::yield_now().await;
         }
-        if rows.next().is_some() { Err(lost_rows()) } else { Ok(()) }
+        if rows.next().is_some() {
+            Err(lost_rows())
+        } else {
+            Ok(())
+        }
     }
 
     /// Reads the selected rows of numeric series.
@@ -260,20 +329,29 @@ impl Block<'_> {
             return Ok(());
         }
         let mut read = 0;
-        let plan = self.reader.plan_rows(self.tenant, &[Column::Base(column)], granules)?;
+        let plan = self
+            .reader
+            .plan_rows(self.tenant, &[Column::Base(column)], granules)?;
         let mut batches = self.reader.scan(plan);
         while let Some(batch) = batches.try_next().await? {
             let texts = columns::text(&batch, column)?;
             (0..texts.len()).for_each(|row| each(texts.value(row)));
             read += texts.len();
         }
-        if read == rows { Ok(()) } else { Err(lost_rows()) }
+        if read == rows {
+            Ok(())
+        } else {
+            Err(lost_rows())
+        }
     }
 }
 
 /// Returns the granules that are not cached.
 fn missing<T>(granules: &[RowRange], known: &[Option<T>]) -> Vec<RowRange> {
-    let unknown = granules.iter().zip(known).filter(|(_, known)| known.is_none());
+    let unknown = granules
+        .iter()
+        .zip(known)
+        .filter(|(_, known)| known.is_none());
     unknown.map(|(granule, _)| granule.clone()).collect()
 }
 
@@ -287,18 +365,26 @@ struct Picked<T> {
 impl<T> Picked<T> {
     /// Gaps of up to `gap` rows between picked rows are read too.
     fn new(gap: usize) -> Self {
-        Picked { gap, ranges: Vec::new(), rows: Vec::new() }
+        Picked {
+            gap,
+            ranges: Vec::new(),
+            rows: Vec::new(),
+        }
     }
 
     /// Adds a row to read. Rows must be added in ascending order.
     fn push(&mut self, row_group: usize, row: usize, what: T) {
-        let near = |last: &&mut RowRange| last.row_group == row_group && row - last.rows.end <= self.gap;
+        let near =
+            |last: &&mut RowRange| last.row_group == row_group && row - last.rows.end <= self.gap;
         match self.ranges.last_mut().filter(near) {
             Some(last) => {
                 self.rows.extend((last.rows.end..row).map(|_| None));
                 last.rows.end = row + 1;
             }
-            None => self.ranges.push(RowRange { row_group, rows: row..row + 1 }),
+            None => self.ranges.push(RowRange {
+                row_group,
+                rows: row..row + 1,
+            }),
         }
         self.rows.push(Some(what));
     }
@@ -318,8 +404,24 @@ mod tests {
         for (row_group, row) in [(0, 1), (0, 2), (0, 5), (0, 9), (1, 10), (1, 11)] {
             picked.push(row_group, row, row);
         }
-        let ranges: Vec<_> = picked.ranges.iter().map(|range| (range.row_group, range.rows.clone())).collect();
+        let ranges: Vec<_> = picked
+            .ranges
+            .iter()
+            .map(|range| (range.row_group, range.rows.clone()))
+            .collect();
         assert_eq!(ranges, [(0, 1..6), (0, 9..10), (1, 10..12)]);
-        assert_eq!(picked.rows, [Some(1), Some(2), None, None, Some(5), Some(9), Some(10), Some(11)]);
+        assert_eq!(
+            picked.rows,
+            [
+                Some(1),
+                Some(2),
+                None,
+                None,
+                Some(5),
+                Some(9),
+                Some(10),
+                Some(11)
+            ]
+        );
     }
 }

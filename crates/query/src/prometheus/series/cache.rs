@@ -1,11 +1,12 @@
-//! A size-limited cache of series labels. Entries never become stale: blocks are immutable, paths are not reused, and a
-//! series id determines its labels.
+//! A size-limited cache of series labels. Entries never become stale: blocks are immutable, paths
+//! are not reused, and a series id determines its labels.
 //!
-//! The cache has a young half and an old half. A hit moves the entry to the young half. When the young half is full, it
-//! replaces the old half, whose entries are evicted.
+//! The cache has a young half and an old half. A hit moves the entry to the young half. When the
+//! young half is full, it replaces the old half, whose entries are evicted.
 //!
-//! Labels are cached by series id and by granule, so a query reads only the samples of the rows that it selects. Labels
-//! that do not fit into `query.series_cache_bytes` are read again for each query.
+//! Labels are cached by series id and by granule, so a query reads only the samples of the rows
+//! that it selects. Labels that do not fit into `query.series_cache_bytes` are read again for each
+//! query.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hash};
@@ -44,7 +45,8 @@ struct Kept {
     names: Shelf<Place, Names>,
 }
 
-/// A hash of the tenant, and the series id. The tenant is needed because ids are hashes of client data.
+/// A hash of the tenant, and the series id. The tenant is needed because ids are hashes of client
+/// data.
 type SeriesKey = (u64, u128);
 
 /// The location of a granule.
@@ -66,12 +68,18 @@ impl SeriesCache {
     /// Creates a cache of about `capacity` bytes.
     pub(crate) fn new(capacity: usize) -> Self {
         metrics::show();
-        SeriesCache { most: capacity / 2, kept: Mutex::default() }
+        SeriesCache {
+            most: capacity / 2,
+            kept: Mutex::default(),
+        }
     }
 
     /// Returns one tenant's view of the cache.
     pub(super) fn of(&self, tenant: &TenantId) -> OfTenant<'_> {
-        OfTenant { cache: self, tenant: FixedState::default().hash_one(tenant.as_str()) }
+        OfTenant {
+            cache: self,
+            tenant: FixedState::default().hash_one(tenant.as_str()),
+        }
     }
 
     fn change<T>(&self, change: impl FnOnce(&mut Kept) -> T) -> T {
@@ -97,7 +105,9 @@ impl OfTenant<'_> {
     /// Looks up series by id.
     pub fn series(&self, ids: &[u128]) -> Vec<Option<Known>> {
         let known = self.cache.change(|kept| {
-            let known = ids.iter().map(|id| kept.series.get(&(self.tenant, *id)).map(|(known, _)| known));
+            let known = ids
+                .iter()
+                .map(|id| kept.series.get(&(self.tenant, *id)).map(|(known, _)| known));
             known.collect::<Vec<_>>()
         });
         let hits = known.iter().filter(|known| known.is_some()).count();
@@ -105,7 +115,8 @@ impl OfTenant<'_> {
         known
     }
 
-    /// Caches these series and returns them. If another task has cached one meanwhile, returns that copy.
+    /// Caches these series and returns them. If another task has cached one meanwhile, returns that
+    /// copy.
     pub fn keep_series(&self, read: Vec<(u128, Known)>) -> Vec<Known> {
         self.cache.change(|kept| {
             let keep = |(id, known): (u128, Known)| {
@@ -127,7 +138,8 @@ impl OfTenant<'_> {
             let known = granules.iter().map(|granule| {
                 let (known, is_old) = kept.rows.get(&Place::new(block, granule))?;
                 if is_old {
-                    // A series stays cached as long as a granule that contains it, so that other granules can share it.
+                    // A series stays cached as long as a granule that contains it, so that other
+                    // granules can share it.
                     for identity in known.rows.iter().flatten() {
                         kept.series.get(&(self.tenant, identity.id));
                     }
@@ -136,14 +148,19 @@ impl OfTenant<'_> {
             });
             known.collect::<Vec<_>>()
         });
-        metrics::count(known.iter().flatten().map(|known| known.rows.len()).sum(), 0);
+        metrics::count(
+            known.iter().flatten().map(|known| known.rows.len()).sum(),
+            0,
+        );
         known
     }
 
     /// For each granule, returns whether its rows are cached.
     pub fn has_rows(&self, block: &Arc<str>, granules: &[RowRange]) -> Vec<bool> {
         self.cache.change(|kept| {
-            let has = granules.iter().map(|granule| kept.rows.has(&Place::new(block, granule)));
+            let has = granules
+                .iter()
+                .map(|granule| kept.rows.has(&Place::new(block, granule)));
             has.collect()
         })
     }
@@ -151,13 +168,16 @@ impl OfTenant<'_> {
     /// Caches the rows of a granule.
     pub fn keep_rows(&self, block: &Arc<str>, granule: &RowRange, rows: Rows) {
         let bytes = ENTRY_BYTES + block.len() + rows.bytes();
-        self.cache.change(|kept| kept.rows.insert(Place::new(block, granule), rows, bytes));
+        self.cache
+            .change(|kept| kept.rows.insert(Place::new(block, granule), rows, bytes));
     }
 
     /// Looks up the metric names of these granules.
     pub fn names(&self, block: &Arc<str>, granules: &[RowRange]) -> Vec<Option<Names>> {
         self.cache.change(|kept| {
-            let known = granules.iter().map(|granule| kept.names.get(&Place::new(block, granule)));
+            let known = granules
+                .iter()
+                .map(|granule| kept.names.get(&Place::new(block, granule)));
             known.map(|known| known.map(|(names, _)| names)).collect()
         })
     }
@@ -166,13 +186,18 @@ impl OfTenant<'_> {
     pub fn keep_names(&self, block: &Arc<str>, granule: &RowRange, names: Names) {
         let texts: usize = names.iter().map(|name| name.len() + ENTRY_BYTES).sum();
         let bytes = ENTRY_BYTES + block.len() + texts;
-        self.cache.change(|kept| kept.names.insert(Place::new(block, granule), names, bytes));
+        self.cache
+            .change(|kept| kept.names.insert(Place::new(block, granule), names, bytes));
     }
 }
 
 impl Place {
     fn new(block: &Arc<str>, rows: &RowRange) -> Self {
-        Place { block: block.clone(), row_group: rows.row_group, first_row: rows.rows.start }
+        Place {
+            block: block.clone(),
+            row_group: rows.row_group,
+            first_row: rows.rows.start,
+        }
     }
 }
 
@@ -185,7 +210,8 @@ impl Kept {
         self.series.young_bytes + self.rows.young_bytes + self.names.young_bytes
     }
 
-    /// If the young half of the cache is full, it replaces the old half. Returns the evicted entries.
+    /// If the young half of the cache is full, it replaces the old half. Returns the evicted
+    /// entries.
     fn age(&mut self, most: usize) -> Option<Dropped> {
         (self.young_bytes() > most).then(|| (self.series.age(), self.rows.age(), self.names.age()))
     }
@@ -200,11 +226,20 @@ struct Shelf<K, V> {
 }
 
 type Entries<K, V> = HashMap<K, (V, usize), FixedState>;
-type Dropped = (Entries<SeriesKey, Known>, Entries<Place, Rows>, Entries<Place, Names>);
+type Dropped = (
+    Entries<SeriesKey, Known>,
+    Entries<Place, Rows>,
+    Entries<Place, Names>,
+);
 
 impl<K, V> Default for Shelf<K, V> {
     fn default() -> Self {
-        Shelf { young: HashMap::default(), old: HashMap::default(), young_bytes: 0, old_bytes: 0 }
+        Shelf {
+            young: HashMap::default(),
+            old: HashMap::default(),
+            young_bytes: 0,
+            old_bytes: 0,
+        }
     }
 }
 
@@ -248,11 +283,23 @@ mod tests {
     fn identity(id: u128) -> Known {
         let labels = Labels::new([("__name__", "up"), ("n", id.to_string().as_str())]);
         let (kind, verbatim, delta, target) = (MetricType::Gauge, true, false, None);
-        Some(Arc::new(Identity { id, kind, verbatim, delta, labels, place: 0, target, bytes: 1000 }))
+        Some(Arc::new(Identity {
+            id,
+            kind,
+            verbatim,
+            delta,
+            labels,
+            place: 0,
+            target,
+            bytes: 1000,
+        }))
     }
 
     fn granule(row_group: usize) -> RowRange {
-        RowRange { row_group, rows: 0..10 }
+        RowRange {
+            row_group,
+            rows: 0..10,
+        }
     }
 
     #[test]
@@ -264,8 +311,17 @@ mod tests {
         // Another task has read the same series meanwhile.
         let again = tenant.keep_series(vec![(1, identity(1)), (2, None)]);
         let known = tenant.series(&[1, 2, 3]);
-        let same = |a: &Known, b: &Known| a.as_ref().zip(b.as_ref()).is_some_and(|(a, b)| Arc::ptr_eq(a, b));
-        assert!(same(&first[0], &again[0]) && known[0].as_ref().is_some_and(|known| same(known, &first[0])));
+        let same = |a: &Known, b: &Known| {
+            a.as_ref()
+                .zip(b.as_ref())
+                .is_some_and(|(a, b)| Arc::ptr_eq(a, b))
+        };
+        assert!(
+            same(&first[0], &again[0])
+                && known[0]
+                    .as_ref()
+                    .is_some_and(|known| same(known, &first[0]))
+        );
         assert!(again[1].is_none() && matches!(known[1], Some(None)) && known[2].is_none());
         let bytes = cache.bytes();
         tenant.keep_rows(&"block".into(), &granule(0), Granule::new(first).into());

@@ -1,15 +1,28 @@
 //! Column access for a batch of metrics. A row is either a series or a single sample.
 
 use arrow_array::cast::AsArray;
-use arrow_array::types::{ArrowPrimitiveType, Float64Type, Int32Type, Int64Type, TimestampNanosecondType};
-use arrow_array::{Array, ArrayRef, BooleanArray, ListArray, PrimitiveArray, RecordBatch, StringArray};
+use arrow_array::types::{
+    ArrowPrimitiveType, Float64Type, Int32Type, Int64Type, TimestampNanosecondType,
+};
+use arrow_array::{
+    Array, ArrayRef, BooleanArray, ListArray, PrimitiveArray, RecordBatch, StringArray,
+};
 use bonghwa_block::Column;
 
 use crate::QueryError;
 
 /// The columns that identify a series.
-const IDENTITY: [&str; 9] =
-    ["series_id", "name", "type", "unit", "monotonic", "temporality", "service_name", "scope_name", "scope_version"];
+const IDENTITY: [&str; 9] = [
+    "series_id",
+    "name",
+    "type",
+    "unit",
+    "monotonic",
+    "temporality",
+    "service_name",
+    "scope_name",
+    "scope_version",
+];
 /// The columns that labels come from.
 const SOURCES: [&str; 2] = ["resource", "attributes"];
 /// The sample columns, as pairs of the list column and the single-sample column.
@@ -27,13 +40,22 @@ const SAMPLES: [(&str, &str); 8] = [
 /// Returns the columns to read when each row is a series.
 pub(super) fn of_series(samples: bool) -> Vec<Column> {
     // Bounds and quantiles are labels too.
-    let lists = if samples { &SAMPLES[..] } else { &[("buckets", "buckets")] };
-    of_labels().chain(lists.iter().map(|(list, _)| Column::List(list))).collect()
+    let lists = if samples {
+        &SAMPLES[..]
+    } else {
+        &[("buckets", "buckets")]
+    };
+    of_labels()
+        .chain(lists.iter().map(|(list, _)| Column::List(list)))
+        .collect()
 }
 
-/// Returns the columns to read when each row is a sample. That form is used if some samples may be deleted.
+/// Returns the columns to read when each row is a sample. That form is used if some samples may be
+/// deleted.
 pub(super) fn of_samples() -> Vec<Column> {
-    of_labels().chain(SAMPLES.iter().map(|(_, single)| Column::Base(single))).collect()
+    of_labels()
+        .chain(SAMPLES.iter().map(|(_, single)| Column::Base(single)))
+        .collect()
 }
 
 /// Returns the list columns for these kinds of rows. Times are always included.
@@ -44,12 +66,19 @@ pub(super) fn lists(numbers: bool, distributions: bool, starts: bool) -> Vec<Col
         "values" | "ints" | "flags" => numbers,
         _ => distributions,
     };
-    SAMPLES.iter().filter(|(list, _)| has(list)).map(|(list, _)| Column::List(list)).collect()
+    SAMPLES
+        .iter()
+        .filter(|(list, _)| has(list))
+        .map(|(list, _)| Column::List(list))
+        .collect()
 }
 
 /// Returns the columns that labels are made of.
 pub(super) fn of_labels() -> impl Iterator<Item = Column> {
-    IDENTITY.iter().chain(&SOURCES).map(|name| Column::Base(name))
+    IDENTITY
+        .iter()
+        .chain(&SOURCES)
+        .map(|name| Column::Base(name))
 }
 
 /// The columns of one batch. The identity columns come first, in the requested order.
@@ -106,9 +135,15 @@ pub(super) struct Texts<'a> {
 impl<'a> Columns<'a> {
     pub fn new(batch: &'a RecordBatch) -> Result<Self, QueryError> {
         let columns = batch.columns();
-        let at = |index: usize| columns.get(index).ok_or_else(|| wrong("metrics lack a column"));
+        let at = |index: usize| {
+            columns
+                .get(index)
+                .ok_or_else(|| wrong("metrics lack a column"))
+        };
         let text = |index: usize| {
-            at(index)?.as_string_opt::<i32>().ok_or_else(|| wrong(IDENTITY.get(index).unwrap_or(&"a label")))
+            at(index)?
+                .as_string_opt::<i32>()
+                .ok_or_else(|| wrong(IDENTITY.get(index).unwrap_or(&"a label")))
         };
         Ok(Columns {
             id: text(0)?,
@@ -138,7 +173,10 @@ pub(super) fn parse_id(text: &str) -> u128 {
 }
 
 pub(super) fn text<'a>(batch: &'a RecordBatch, name: &str) -> Result<&'a StringArray, QueryError> {
-    batch.column_by_name(name).and_then(|column| column.as_string_opt::<i32>()).ok_or_else(|| wrong(name))
+    batch
+        .column_by_name(name)
+        .and_then(|column| column.as_string_opt::<i32>())
+        .ok_or_else(|| wrong(name))
 }
 
 impl<'a> Samples<'a> {
@@ -146,9 +184,13 @@ impl<'a> Samples<'a> {
     pub fn new(batch: &'a RecordBatch) -> Result<Option<Self>, QueryError> {
         let column = |number: usize| {
             let (list, single) = SAMPLES[number];
-            batch.column_by_name(list).or_else(|| batch.column_by_name(single))
+            batch
+                .column_by_name(list)
+                .or_else(|| batch.column_by_name(single))
         };
-        let Some(times) = column(0) else { return Ok(None) };
+        let Some(times) = column(0) else {
+            return Ok(None);
+        };
         let shape = match times.as_list_opt::<i32>() {
             Some(times) => Shape::Series(times),
             None => Shape::Single,
@@ -174,11 +216,18 @@ impl<'a> Samples<'a> {
         }
     }
 
-    /// Returns the time and start time of each sample. If all share one start, returns only the first sample.
+    /// Returns the time and start time of each sample. If all share one start, returns only the
+    /// first sample.
     pub fn starts(&self, row: usize) -> impl Iterator<Item = (i64, i64)> {
-        let count = self.starts.list.map_or(1, |list| list.value_length(row) as usize);
-        (0..count)
-            .filter_map(move |at| self.starts.get(row, at).and_then(|zero| Some((self.times.get(row, at)?, zero))))
+        let count = self
+            .starts
+            .list
+            .map_or(1, |list| list.value_length(row) as usize);
+        (0..count).filter_map(move |at| {
+            self.starts
+                .get(row, at)
+                .and_then(|zero| Some((self.times.get(row, at)?, zero)))
+        })
     }
 
     /// Returns the JSON of a sample's distribution.
@@ -194,10 +243,19 @@ impl<'a> Texts<'a> {
     }
 
     fn new(column: Option<&'a ArrayRef>) -> Result<Self, QueryError> {
-        let Some(column) = column else { return Ok(Texts::default()) };
+        let Some(column) = column else {
+            return Ok(Texts::default());
+        };
         let list = column.as_list_opt::<i32>();
         let items = list.map_or(column, |list| list.values());
-        Ok(Texts { list, items: Some(items.as_string_opt::<i32>().ok_or_else(|| wrong("buckets"))?) })
+        Ok(Texts {
+            list,
+            items: Some(
+                items
+                    .as_string_opt::<i32>()
+                    .ok_or_else(|| wrong("buckets"))?,
+            ),
+        })
     }
 
     fn get(&self, row: usize, sample: usize) -> Option<&'a str> {
@@ -214,11 +272,21 @@ impl<'a> Texts<'a> {
 
 impl<'a, T: ArrowPrimitiveType> Part<'a, T> {
     fn new(column: Option<&'a ArrayRef>) -> Result<Self, QueryError> {
-        let Some(column) = column else { return Ok(Part { list: None, items: None }) };
+        let Some(column) = column else {
+            return Ok(Part {
+                list: None,
+                items: None,
+            });
+        };
         let list = column.as_list_opt::<i32>();
         let items = list.map_or(column, |list| list.values());
-        let items = items.as_primitive_opt::<T>().ok_or_else(|| wrong("a part of samples"))?;
-        Ok(Part { list, items: Some(items) })
+        let items = items
+            .as_primitive_opt::<T>()
+            .ok_or_else(|| wrong("a part of samples"))?;
+        Ok(Part {
+            list,
+            items: Some(items),
+        })
     }
 
     /// Returns the value of this field in one sample.
@@ -238,7 +306,9 @@ impl<'a, T: ArrowPrimitiveType> Part<'a, T> {
             }
             Some(_) => return None,
         };
-        let whole = items.nulls().is_none_or(|nulls| nulls.slice(start, end - start).null_count() == 0);
+        let whole = items
+            .nulls()
+            .is_none_or(|nulls| nulls.slice(start, end - start).null_count() == 0);
         whole.then(|| &items.values()[start..end])
     }
 }

@@ -21,7 +21,11 @@ struct Condition<'a> {
 
 impl<'a> Conditions<'a> {
     pub fn new(matchers: &'a [Matcher]) -> Self {
-        let condition = |matcher| Condition { matcher, said: HashMap::default(), bytes: 0 };
+        let condition = |matcher| Condition {
+            matcher,
+            said: HashMap::default(),
+            bytes: 0,
+        };
         let mut conditions: Vec<_> = matchers.iter().map(condition).collect();
         conditions.sort_by_key(|condition| condition.matcher.is_costly());
         Conditions(conditions)
@@ -43,19 +47,27 @@ impl<'a> Conditions<'a> {
 
     /// Returns whether all matchers accept a series.
     pub fn select(&mut self, labels: &Labels) -> bool {
-        self.0.iter_mut().all(|condition| condition.holds(labels.get(&condition.matcher.name)))
+        self.0
+            .iter_mut()
+            .all(|condition| condition.holds(labels.get(&condition.matcher.name)))
     }
 
-    /// Returns whether the matchers may select a part of this distribution. The metric name and bound are ignored.
+    /// Returns whether the matchers may select a part of this distribution. The metric name and
+    /// bound are ignored.
     pub fn may_select_parts(&mut self, labels: &Labels) -> bool {
-        let mut told =
-            self.0.iter_mut().filter(|c| !matches!(c.matcher.name.as_str(), METRIC_NAME | "le" | "quantile"));
+        let mut told = self
+            .0
+            .iter_mut()
+            .filter(|c| !matches!(c.matcher.name.as_str(), METRIC_NAME | "le" | "quantile"));
         told.all(|condition| condition.holds(labels.get(&condition.matcher.name)))
     }
 
     /// Returns whether the matchers accept this metric name.
     pub fn is_named(&mut self, name: &str) -> bool {
-        self.0.iter_mut().filter(|c| c.matcher.name == METRIC_NAME).all(|condition| condition.holds(name))
+        self.0
+            .iter_mut()
+            .filter(|c| c.matcher.name == METRIC_NAME)
+            .all(|condition| condition.holds(name))
     }
 }
 
@@ -114,7 +126,10 @@ mod tests {
         let mut conditions = Conditions::new(&matchers);
         for n in 0..200_000 {
             let value = format!("{n:0>100}");
-            assert_eq!(conditions.select(&Labels::new([("x", value.as_str())])), value.starts_with(['1', '2']));
+            assert_eq!(
+                conditions.select(&Labels::new([("x", value.as_str())])),
+                value.starts_with(['1', '2'])
+            );
         }
         assert!(conditions.0[0].bytes <= REMEMBERED_BYTES && conditions.0[0].said.len() > 10_000);
     }

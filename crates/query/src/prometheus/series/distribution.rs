@@ -1,5 +1,5 @@
-//! Parses the stored JSON of histograms and summaries. `bonghwa_model::metrics` defines the format, and
-//! `bonghwa_model::prometheus` defines the additions for Prometheus.
+//! Parses the stored JSON of histograms and summaries. `bonghwa_model::metrics` defines the format,
+//! and `bonghwa_model::prometheus` defines the additions for Prometheus.
 
 use bonghwa_model::prometheus::{COARSEST_SCHEMA, FINEST_SCHEMA};
 use bonghwa_timeseries::{CUSTOM_BUCKETS, Histogram, ResetHint};
@@ -83,8 +83,12 @@ impl From<Stored> for f64 {
         match stored {
             Stored::Finite(number) => number,
             Stored::Other { name: Name::NaN } => f64::NAN,
-            Stored::Other { name: Name::Infinity } => f64::INFINITY,
-            Stored::Other { name: Name::Negative } => f64::NEG_INFINITY,
+            Stored::Other {
+                name: Name::Infinity,
+            } => f64::INFINITY,
+            Stored::Other {
+                name: Name::Negative,
+            } => f64::NEG_INFINITY,
         }
     }
 }
@@ -98,8 +102,8 @@ fn numbers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<f64>, D::Er
     Ok(stored.into_iter().map(f64::from).collect())
 }
 
-/// Parses explicit buckets, or returns `None` if the point has none. A sender may list +Inf as the last bound, which
-/// adds no bucket.
+/// Parses explicit buckets, or returns `None` if the point has none. A sender may list +Inf as the
+/// last bound, which adds no bucket.
 pub(super) fn explicit(text: &str) -> Option<Explicit> {
     let mut read: Explicit = serde_json::from_str(text).ok()?;
     if read.bounds.last() == Some(&f64::INFINITY) {
@@ -118,20 +122,26 @@ pub(super) fn summary(text: &str) -> Option<Summary> {
 
 /// Converts a histogram with explicit bounds to a native histogram with custom buckets.
 pub(super) fn custom(explicit: &Explicit, count: f64, sum: f64) -> Histogram {
-    let buckets = explicit.counts.iter().enumerate().filter(|(_, count)| **count != 0.0);
+    let buckets = explicit
+        .counts
+        .iter()
+        .enumerate()
+        .filter(|(_, count)| **count != 0.0);
     Histogram {
         schema: CUSTOM_BUCKETS,
         count: explicit.float_count.unwrap_or(count),
         sum,
-        positive: buckets.map(|(index, count)| (index as i32, *count)).collect(),
+        positive: buckets
+            .map(|(index, count)| (index as i32, *count))
+            .collect(),
         custom_values: explicit.bounds.clone(),
         hint: hint(explicit.reset_hint.as_deref()),
         ..Default::default()
     }
 }
 
-/// Converts an exponential histogram to a native one. Scales too fine for Prometheus are reduced. Returns `None` for
-/// scales that are too coarse, which ingest rejects.
+/// Converts an exponential histogram to a native one. Scales too fine for Prometheus are reduced.
+/// Returns `None` for scales that are too coarse, which ingest rejects.
 pub(super) fn exponential(text: &str, count: f64, sum: f64) -> Option<Histogram> {
     let read: Exponential = serde_json::from_str(text).ok()?;
     if read.scale < COARSEST_SCHEMA {
@@ -155,7 +165,12 @@ pub(super) fn exponential(text: &str, count: f64, sum: f64) -> Option<Histogram>
 /// merges two neighbours.
 fn buckets(buckets: &Buckets, merge: i32) -> Vec<(i32, f64)> {
     let mut merged: Vec<(i32, f64)> = Vec::new();
-    for (at, count) in buckets.counts.iter().enumerate().filter(|(_, count)| **count != 0.0) {
+    for (at, count) in buckets
+        .counts
+        .iter()
+        .enumerate()
+        .filter(|(_, count)| **count != 0.0)
+    {
         let index = ((i64::from(buckets.offset) + at as i64) >> merge.min(62)) as i32 + 1;
         match merged.last_mut() {
             Some((last, sum)) if *last == index => *sum += count,
@@ -187,9 +202,15 @@ mod tests {
             );
             exponential(&text, 11.0, 5.0)
         };
-        assert_eq!(read(8).unwrap().positive, [(-1, 1.0), (0, 2.0), (1, 3.0), (2, 4.0)]);
+        assert_eq!(
+            read(8).unwrap().positive,
+            [(-1, 1.0), (0, 2.0), (1, 3.0), (2, 4.0)]
+        );
         let merged = read(9).unwrap();
-        assert_eq!((merged.schema, merged.positive), (8, vec![(0, 3.0), (1, 7.0)]));
+        assert_eq!(
+            (merged.schema, merged.positive),
+            (8, vec![(0, 3.0), (1, 7.0)])
+        );
         assert!(read(-5).is_none());
     }
 
@@ -198,9 +219,19 @@ mod tests {
         let text = r#"{"quantiles":[{"quantile":0.5,"value":{"doubleValue":"NaN"}},{"quantile":1,"value":2}]}"#;
         let quantiles = summary(text).unwrap().quantiles;
         assert!(quantiles[0].value.is_nan());
-        assert_eq!((quantiles[0].quantile, quantiles[1].quantile, quantiles[1].value), (0.5, 1.0, 2.0));
+        assert_eq!(
+            (
+                quantiles[0].quantile,
+                quantiles[1].quantile,
+                quantiles[1].value
+            ),
+            (0.5, 1.0, 2.0)
+        );
         let text = r#"{"bounds":[{"doubleValue":"-Infinity"},1,{"doubleValue":"Infinity"}],"counts":[0,1,2,3]}"#;
         let read = explicit(text).unwrap();
-        assert_eq!((read.bounds, read.counts), (vec![f64::NEG_INFINITY, 1.0], vec![0.0, 1.0, 5.0]));
+        assert_eq!(
+            (read.bounds, read.counts),
+            (vec![f64::NEG_INFINITY, 1.0], vec![0.0, 1.0, 5.0])
+        );
     }
 }

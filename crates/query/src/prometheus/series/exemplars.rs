@@ -61,7 +61,8 @@ struct Stored<'a> {
     attributes: &'a RawValue,
 }
 
-/// Returns the exemplars of the selected series. The time range is in Unix milliseconds, and includes both ends.
+/// Returns the exemplars of the selected series. The time range is in Unix milliseconds, and
+/// includes both ends.
 pub(crate) async fn exemplars(
     source: &Source,
     view: &View,
@@ -75,13 +76,31 @@ pub(crate) async fn exemplars(
     let wanted = Wanted::new(matchers.clone(), near, Taken::Nothing);
     let mut of_series = columns::of_series(false);
     of_series.push(Column::List("exemplars"));
-    let of_samples = columns::of_labels().chain([Column::Base("buckets"), Column::Base("exemplars")]).collect();
-    let plan = plan::plan_with(source, view, of_series, of_samples, wanted.predicate(), true).await?;
+    let of_samples = columns::of_labels()
+        .chain([Column::Base("buckets"), Column::Base("exemplars")])
+        .collect();
+    let plan = plan::plan_with(
+        source,
+        view,
+        of_series,
+        of_samples,
+        wanted.predicate(),
+        true,
+    )
+    .await?;
     let plan = Arc::new(plan);
     let identities = IdentityReader::new(options);
-    let mut collect = Collect { matchers, range, identities, found: BTreeMap::new(), bytes: 0 };
+    let mut collect = Collect {
+        matchers,
+        range,
+        identities,
+        found: BTreeMap::new(),
+        bytes: 0,
+    };
     for unit in &plan.units {
-        let batches = scan::open(&plan, unit).await.map_err(|error| QueryError::of_stream(&error))?;
+        let batches = scan::open(&plan, unit)
+            .await
+            .map_err(|error| QueryError::of_stream(&error))?;
         let mut batches = batches.map_err(|error| QueryError::of_stream(&error));
         while let Some(batch) = batches.try_next().await? {
             let before = collect.bytes;
@@ -119,7 +138,10 @@ struct Collect<'a> {
 impl Collect<'_> {
     fn add(&mut self, batch: &RecordBatch) -> Result<(), QueryError> {
         let wrong = |what: &str| QueryError::Internal(format!("exemplars came {what}"));
-        let exemplars = batch.columns().last().ok_or_else(|| wrong("without columns"))?;
+        let exemplars = batch
+            .columns()
+            .last()
+            .ok_or_else(|| wrong("without columns"))?;
         let (columns, distributions) = (Columns::new(batch)?, Texts::of_distributions(batch)?);
         for at in 0..columns.rows {
             let texts = texts(exemplars, at).ok_or_else(|| wrong("with another type"))?;
@@ -142,19 +164,35 @@ impl Collect<'_> {
         if stored.is_empty() {
             return;
         }
-        let Some(identity) = self.identities.read(columns, at) else { return };
+        let Some(identity) = self.identities.read(columns, at) else {
+            return;
+        };
         let buckets = identity.kind == MetricType::Histogram && !identity.verbatim;
-        let explicit = buckets.then(|| distribution.and_then(distribution::explicit)).flatten();
+        let explicit = buckets
+            .then(|| distribution.and_then(distribution::explicit))
+            .flatten();
         for one in stored {
-            let Some(value) = number(&one.value) else { continue };
+            let Some(value) = number(&one.value) else {
+                continue;
+            };
             let series = if buckets {
-                let bounds = explicit.as_ref().map_or(&[][..], |explicit| &explicit.bounds);
-                let bound = bounds.iter().copied().find(|bound| value <= *bound).unwrap_or(f64::INFINITY);
+                let bounds = explicit
+                    .as_ref()
+                    .map_or(&[][..], |explicit| &explicit.bounds);
+                let bound = bounds
+                    .iter()
+                    .copied()
+                    .find(|bound| value <= *bound)
+                    .unwrap_or(f64::INFINITY);
                 identity.part("_bucket", Some(("le", bound)))
             } else {
                 identity.labels.clone()
             };
-            if !self.matchers.iter().all(|matcher| matcher.matches(series.get(&matcher.name))) {
+            if !self
+                .matchers
+                .iter()
+                .all(|matcher| matcher.matches(series.get(&matcher.name)))
+            {
                 continue;
             }
             let exemplar = Exemplar {
@@ -169,7 +207,11 @@ impl Collect<'_> {
 
     fn labels(&self, stored: &Stored<'_>, own: bool) -> Labels {
         let text = stored.attributes.get();
-        let others = if own { verbatim(text) } else { self.identities.attributes(text) };
+        let others = if own {
+            verbatim(text)
+        } else {
+            self.identities.attributes(text)
+        };
         let ids = [("trace_id", stored.trace_id), ("span_id", stored.span_id)];
         let ids = ids.map(|(name, id)| (name.to_owned(), id.to_owned()));
         // The ids override attributes of the same name. A missing id is empty and adds no label.
@@ -192,10 +234,18 @@ fn texts(column: &ArrayRef, row: usize) -> Option<Vec<&str>> {
         Some(list) if list.is_null(row) => return Some(Vec::new()),
         Some(list) => {
             let offsets = list.value_offsets();
-            (list.values(), offsets[row] as usize..offsets[row + 1] as usize)
+            (
+                list.values(),
+                offsets[row] as usize..offsets[row + 1] as usize,
+            )
         }
         None => (column, row..row + 1),
     };
     let items = items.as_string_opt::<i32>()?;
-    Some(range.filter(|at| items.is_valid(*at)).map(|at| items.value(at)).collect())
+    Some(
+        range
+            .filter(|at| items.is_valid(*at))
+            .map(|at| items.value(at))
+            .collect(),
+    )
 }

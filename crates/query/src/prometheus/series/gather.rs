@@ -1,4 +1,5 @@
-//! Converts rows of OpenTelemetry points to Prometheus series and samples. A histogram row may become several series.
+//! Converts rows of OpenTelemetry points to Prometheus series and samples. A histogram row may
+//! become several series.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -25,7 +26,8 @@ use crate::QueryError;
 use crate::range::slice::Slice;
 use crate::storage::found::{Found, STALE};
 
-/// The slot length in milliseconds. `target_info` has one sample for each slot in which the resource sent data.
+/// The slot length in milliseconds. `target_info` has one sample for each slot in which the
+/// resource sent data.
 pub(crate) const INFO_EVERY: i64 = 30_000;
 
 /// Collects the series that matchers select.
@@ -82,7 +84,14 @@ impl<'a> Gather<'a> {
         options: &'a MetricsOptions,
         sink: Option<&'a TenantSink>,
     ) -> Self {
-        let Wanted { ref matchers, range, windows, slice, starts, .. } = *wanted;
+        let Wanted {
+            ref matchers,
+            range,
+            windows,
+            slice,
+            starts,
+            ..
+        } = *wanted;
         let mut conditions = Conditions::new(matchers);
         Gather {
             info: conditions.is_named(TARGET_INFO),
@@ -91,7 +100,8 @@ impl<'a> Gather<'a> {
             windows,
             slice,
             starts,
-            heartbeats: Heartbeats::of(matchers, range, &options.push_up).map(|heartbeats| heartbeats.range()),
+            heartbeats: Heartbeats::of(matchers, range, &options.push_up)
+                .map(|heartbeats| heartbeats.range()),
             early: false,
             until: range.1,
             cache: cache.of(tenant),
@@ -198,12 +208,15 @@ impl<'a> Gather<'a> {
         self.early = self.heartbeats.is_some() && to_millis(latest) < self.range.0;
     }
 
-    /// Returns whether the matchers may select any Prometheus series that this stored series produces.
+    /// Returns whether the matchers may select any Prometheus series that this stored series
+    /// produces.
     pub fn wants(&mut self, identity: &Identity) -> bool {
         if self.early && !Heartbeats::is_one(&identity.labels) {
             return false;
         }
-        let tells = |target: &Arc<Target>| self.slice.holds(target.place) && self.conditions.select(&target.labels);
+        let tells = |target: &Arc<Target>| {
+            self.slice.holds(target.place) && self.conditions.select(&target.labels)
+        };
         let info = self.info && identity.target.as_ref().is_some_and(tells);
         info || self.may_select(identity)
     }
@@ -222,7 +235,9 @@ impl<'a> Gather<'a> {
             }
         };
         let name = identity.labels.metric_name();
-        suffixes.iter().any(|suffix| self.conditions.is_named(&format!("{name}{suffix}")))
+        suffixes
+            .iter()
+            .any(|suffix| self.conditions.is_named(&format!("{name}{suffix}")))
             && self.conditions.may_select_parts(&identity.labels)
     }
 
@@ -258,14 +273,23 @@ impl<'a> Gather<'a> {
         self.series.len() - 1
     }
 
-    /// Adds a row of a selected series. A labels-only read passes no samples, only the JSON of distributions.
-    pub fn row(&mut self, identity: &Identity, samples: Option<&Samples<'_>>, texts: &Texts<'_>, row: usize) {
+    /// Adds a row of a selected series. A labels-only read passes no samples, only the JSON of
+    /// distributions.
+    pub fn row(
+        &mut self,
+        identity: &Identity,
+        samples: Option<&Samples<'_>>,
+        texts: &Texts<'_>,
+        row: usize,
+    ) {
         if identity.is_number() {
             self.number(identity, samples, row);
         } else if self.may_select(identity) {
             match (identity.kind, samples) {
                 (_, None) => self.without_samples(identity, texts.first(row)),
-                (MetricType::ExponentialHistogram, Some(samples)) => self.exponential(identity, samples, row),
+                (MetricType::ExponentialHistogram, Some(samples)) => {
+                    self.exponential(identity, samples, row)
+                }
                 (MetricType::Summary, Some(samples)) => self.summary(identity, samples, row),
                 (_, Some(samples)) => self.explicit(identity, samples, row),
             }
@@ -273,9 +297,9 @@ impl<'a> Gather<'a> {
         if let Some(target) = identity.target.as_ref().filter(|_| self.info) {
             self.info(
                 target,
-                samples
-                    .into_iter()
-                    .flat_map(|samples| (0..samples.len(row)).filter_map(move |at| samples.times.get(row, at))),
+                samples.into_iter().flat_map(|samples| {
+                    (0..samples.len(row)).filter_map(move |at| samples.times.get(row, at))
+                }),
             );
         }
     }
@@ -293,7 +317,9 @@ impl<'a> Gather<'a> {
         if let Some(target) = identity.target.as_ref().filter(|_| self.info) {
             self.info(target, row.times());
         }
-        let Some(place) = self.place_of_number(identity) else { return };
+        let Some(place) = self.place_of_number(identity) else {
+            return;
+        };
         let until = self.until;
         self.add_row(place, |found, range| {
             found.make_room(row.len(), until);
@@ -325,10 +351,12 @@ impl<'a> Gather<'a> {
         self.samples += (found.times.len() - before) as u64;
     }
 
-    /// Returns the time range to read for a series. It starts earlier for heartbeats, to detect instances that fell
-    /// silent.
+    /// Returns the time range to read for a series. It starts earlier for heartbeats, to detect
+    /// instances that fell silent.
     fn range_of(&self, place: usize) -> (i64, i64) {
-        self.heartbeats.filter(|_| self.series[place].1.heartbeats).unwrap_or(self.range)
+        self.heartbeats
+            .filter(|_| self.series[place].1.heartbeats)
+            .unwrap_or(self.range)
     }
 
     /// Returns the index of a numeric series, if it is selected and has an index.
@@ -345,24 +373,37 @@ impl<'a> Gather<'a> {
                 let found = &mut self.series[place].1;
                 found.delta |= identity.delta && identity.kind == MetricType::Sum;
                 found.pushed |= !identity.verbatim;
-                found.heartbeats |= self.heartbeats.is_some() && Heartbeats::is_one(&identity.labels);
+                found.heartbeats |=
+                    self.heartbeats.is_some() && Heartbeats::is_one(&identity.labels);
                 Some(place)
             }
         }
     }
 
     fn explicit(&mut self, identity: &Identity, samples: &Samples<'_>, row: usize) {
-        let mut parts = Parts { gather: self, identity, places: HashMap::new() };
+        let mut parts = Parts {
+            gather: self,
+            identity,
+            places: HashMap::new(),
+        };
         for at in 0..samples.len(row) {
-            let Some(time) = parts.time(samples, row, at) else { continue };
+            let Some(time) = parts.time(samples, row, at) else {
+                continue;
+            };
             let Some(count) = samples.counts.get(row, at) else {
                 parts.end(time);
                 continue;
             };
             let (count, sum) = (count as u64 as f64, samples.sums.get(row, at));
-            let explicit = samples.buckets(row, at).and_then(distribution::explicit).unwrap_or_default();
+            let explicit = samples
+                .buckets(row, at)
+                .and_then(distribution::explicit)
+                .unwrap_or_default();
             if identity.verbatim {
-                parts.native(time, distribution::custom(&explicit, count, sum.unwrap_or(f64::NAN)));
+                parts.native(
+                    time,
+                    distribution::custom(&explicit, count, sum.unwrap_or(f64::NAN)),
+                );
                 continue;
             }
             let mut below = 0.0;
@@ -380,9 +421,15 @@ impl<'a> Gather<'a> {
     }
 
     fn exponential(&mut self, identity: &Identity, samples: &Samples<'_>, row: usize) {
-        let mut parts = Parts { gather: self, identity, places: HashMap::new() };
+        let mut parts = Parts {
+            gather: self,
+            identity,
+            places: HashMap::new(),
+        };
         for at in 0..samples.len(row) {
-            let Some(time) = parts.time(samples, row, at) else { continue };
+            let Some(time) = parts.time(samples, row, at) else {
+                continue;
+            };
             let sum = samples.sums.get(row, at).unwrap_or(f64::NAN);
             let count = samples.counts.get(row, at).map(|count| count as u64 as f64);
             match count.zip(samples.buckets(row, at)) {
@@ -398,26 +445,49 @@ impl<'a> Gather<'a> {
     }
 
     fn summary(&mut self, identity: &Identity, samples: &Samples<'_>, row: usize) {
-        let mut parts = Parts { gather: self, identity, places: HashMap::new() };
+        let mut parts = Parts {
+            gather: self,
+            identity,
+            places: HashMap::new(),
+        };
         for at in 0..samples.len(row) {
-            let Some(time) = parts.time(samples, row, at) else { continue };
+            let Some(time) = parts.time(samples, row, at) else {
+                continue;
+            };
             let Some(count) = samples.counts.get(row, at) else {
                 parts.end(time);
                 continue;
             };
-            let summary = samples.buckets(row, at).and_then(distribution::summary).unwrap_or_default();
+            let summary = samples
+                .buckets(row, at)
+                .and_then(distribution::summary)
+                .unwrap_or_default();
             for quantile in summary.quantiles {
-                parts.float("", Some(("quantile", quantile.quantile)), time, quantile.value);
+                parts.float(
+                    "",
+                    Some(("quantile", quantile.quantile)),
+                    time,
+                    quantile.value,
+                );
             }
             parts.float("_count", None, time, count as u64 as f64);
-            parts.float("_sum", None, time, samples.sums.get(row, at).unwrap_or(f64::NAN));
+            parts.float(
+                "_sum",
+                None,
+                time,
+                samples.sums.get(row, at).unwrap_or(f64::NAN),
+            );
         }
         parts.finish(samples, row);
     }
 
     /// Adds the series of a distribution in a labels-only read.
     fn without_samples(&mut self, identity: &Identity, text: Option<&str>) {
-        let mut parts = Parts { gather: self, identity, places: HashMap::new() };
+        let mut parts = Parts {
+            gather: self,
+            identity,
+            places: HashMap::new(),
+        };
         if !identity.has_bounds() {
             parts.place("", None);
             return;
@@ -428,7 +498,11 @@ impl<'a> Gather<'a> {
                 parts.place("_bucket", Some(("le", bound)));
             }
         } else {
-            for quantile in text.and_then(distribution::summary).unwrap_or_default().quantiles {
+            for quantile in text
+                .and_then(distribution::summary)
+                .unwrap_or_default()
+                .quantiles
+            {
                 parts.place("", Some(("quantile", quantile.quantile)));
             }
         }
@@ -442,13 +516,19 @@ impl<'a> Gather<'a> {
             Some((last, place)) if Arc::ptr_eq(last, target) => *place,
             _ => {
                 let is_ours = self.slice.holds(target.place);
-                let place = if is_ours { self.select(&target.labels) } else { None };
+                let place = if is_ours {
+                    self.select(&target.labels)
+                } else {
+                    None
+                };
                 self.last_target = Some((target.clone(), place));
                 place
             }
         };
         // A sink has no series to add samples to.
-        let Some(place) = place.filter(|_| self.sink.is_none()) else { return };
+        let Some(place) = place.filter(|_| self.sink.is_none()) else {
+            return;
+        };
         let (mut last, range) = (None, self.range.0..=self.range.1);
         for time in times.map(to_millis).filter(|time| range.contains(time)) {
             // Keep the earliest sample in each slot, across all series of the resource.
@@ -475,7 +555,9 @@ impl<'a> Gather<'a> {
     /// Returns the time of a sample, or `None` if the query does not need the sample.
     fn time(&self, samples: &Samples<'_>, row: usize, sample: usize) -> Option<i64> {
         let time = to_millis(samples.times.get(row, sample)?);
-        (self.range.0..=self.range.1).contains(&time).then_some(time)
+        (self.range.0..=self.range.1)
+            .contains(&time)
+            .then_some(time)
     }
 }
 
@@ -530,7 +612,9 @@ impl Parts<'_, '_, '_> {
     /// Applies the properties of the row to each of its series.
     fn finish(self, samples: &Samples<'_>, row: usize) {
         for place in self.places.into_values().flatten() {
-            let Some((_, found)) = self.gather.series.get_mut(place) else { continue };
+            let Some((_, found)) = self.gather.series.get_mut(place) else {
+                continue;
+            };
             found.pushed |= !self.identity.verbatim;
             self.gather.add_starts(place, samples.starts(row));
         }
@@ -556,9 +640,17 @@ fn numbers(samples: &Samples<'_>, row: usize, range: (i64, i64), found: &mut Fou
         found.extend(times, ints, |int| int as f64, range);
     } else {
         for at in 0..samples.len(row) {
-            let Some(time) = samples.times.get(row, at).map(to_millis).filter(in_range) else { continue };
+            let Some(time) = samples.times.get(row, at).map(to_millis).filter(in_range) else {
+                continue;
+            };
             // A row without a number ends the series, unless it is there for its exemplars alone.
-            let ended = || samples.flags.get(row, at).is_some_and(|flags| flags & 1 != 0).then_some(STALE);
+            let ended = || {
+                samples
+                    .flags
+                    .get(row, at)
+                    .is_some_and(|flags| flags & 1 != 0)
+                    .then_some(STALE)
+            };
             if let Some(value) = values(at).or_else(|| ints(at)).or_else(ended) {
                 found.push(time, value);
             }

@@ -1,5 +1,5 @@
-//! Lists the series of each row in a granule, with an index by label value. A matcher runs once per distinct value, and
-//! the rows that it rejects are skipped.
+//! Lists the series of each row in a granule, with an index by label value. A matcher runs once per
+//! distinct value, and the rows that it rejects are skipped.
 
 use std::collections::HashMap;
 use std::mem;
@@ -35,7 +35,8 @@ struct Label {
     texts: String,
     /// The end offset of each value.
     ends: Vec<u32>,
-    /// For each row, the index of its value plus one, or 0 for no value. Trailing zeros may be omitted.
+    /// For each row, the index of its value plus one, or 0 for no value. Trailing zeros may be
+    /// omitted.
     values: Vec<u32>,
     /// Whether every row has a value for this label.
     all: bool,
@@ -46,7 +47,13 @@ impl Granule {
         let (labels, more) = labels(&rows);
         let is_series = rows.iter().map(Option::is_some).collect();
         let has_distributions = rows.iter().flatten().any(|identity| !identity.is_number());
-        Granule { rows, is_series, has_distributions, labels, more }
+        Granule {
+            rows,
+            is_series,
+            has_distributions,
+            labels,
+            more,
+        }
     }
 
     /// Returns the memory size in bytes, without the shared `Identity` values.
@@ -57,7 +64,9 @@ impl Granule {
                 + mem::size_of_val(&label.ends[..])
                 + mem::size_of_val(&label.values[..])
         };
-        mem::size_of_val(&self.rows[..]) + self.is_series.len() + self.labels.iter().map(of_label).sum::<usize>()
+        mem::size_of_val(&self.rows[..])
+            + self.is_series.len()
+            + self.labels.iter().map(of_label).sum::<usize>()
     }
 
     /// Returns the indexes of the rows that may be selected. There are no false negatives.
@@ -73,7 +82,9 @@ impl Granule {
             let mut holds = |value: &str| match has_suffixes {
                 true => {
                     conditions.holds(at, value)
-                        || SUFFIXES.iter().any(|suffix| conditions.holds(at, &format!("{value}{suffix}")))
+                        || SUFFIXES
+                            .iter()
+                            .any(|suffix| conditions.holds(at, &format!("{value}{suffix}")))
                 }
                 false => conditions.holds(at, value),
             };
@@ -87,12 +98,22 @@ impl Granule {
     }
 }
 
-/// Returns the indexes of the marked rows. Usually few are marked, so runs of unmarked rows are skipped at once.
+/// Returns the indexes of the marked rows. Usually few are marked, so runs of unmarked rows are
+/// skipped at once.
 fn marked(rows: &[bool]) -> Vec<usize> {
     const RUN: usize = 32;
     let mut marked = Vec::new();
-    for (at, run) in rows.chunks(RUN).enumerate().filter(|(_, run)| run.iter().fold(false, |any, row| any | row)) {
-        marked.extend((at * RUN..).zip(run).filter(|(_, row)| **row).map(|(at, _)| at));
+    for (at, run) in rows
+        .chunks(RUN)
+        .enumerate()
+        .filter(|(_, run)| run.iter().fold(false, |any, row| any | row))
+    {
+        marked.extend(
+            (at * RUN..)
+                .zip(run)
+                .filter(|(_, row)| **row)
+                .map(|(at, _)| at),
+        );
     }
     marked
 }
@@ -112,7 +133,10 @@ fn labels(rows: &[Known]) -> (Vec<Label>, bool) {
                     continue;
                 }
                 None => {
-                    labels.push(Label { name: name.to_owned(), ..Default::default() });
+                    labels.push(Label {
+                        name: name.to_owned(),
+                        ..Default::default()
+                    });
                     numbers.push(HashMap::default());
                     places.insert(name, labels.len() - 1);
                     labels.len() - 1
@@ -153,7 +177,10 @@ impl Label {
             said.push(holds(&self.texts[start..*end as usize]));
             start = *end as usize;
         }
-        let mut selected = (0u32..).zip(&said).filter(|(_, says)| **says).map(|(value, _)| value);
+        let mut selected = (0u32..)
+            .zip(&said)
+            .filter(|(_, says)| **says)
+            .map(|(value, _)| value);
         let (with, without) = rows.split_at_mut(self.values.len().min(rows.len()));
         let with = with.iter_mut().zip(&self.values);
         match (selected.next(), selected.next()) {
@@ -211,13 +238,18 @@ mod tests {
             (&[("pod", Equal, "p1")], "034"),
             (&[("pod", Equal, "")], "5"),
             // The matcher might accept a derived series, such as `b_count`.
-            (&[("pod", NotEqual, "p1"), ("__name__", NotRegex, "b")], "25"),
+            (
+                &[("pod", NotEqual, "p1"), ("__name__", NotRegex, "b")],
+                "25",
+            ),
             (&[("zone", Equal, "x")], "0"),
             (&[("zone", NotEqual, "x"), ("pod", Regex, ".+")], "234"),
             (&[("nothing", Equal, "")], "02345"),
             (&[("nothing", Regex, ".+")], ""),
         ] {
-            let matcher = |(name, op, value): &(&str, MatchOp, &str)| Matcher::new(*name, *op, *value).unwrap();
+            let matcher = |(name, op, value): &(&str, MatchOp, &str)| {
+                Matcher::new(*name, *op, *value).unwrap()
+            };
             let matchers: Vec<Matcher> = matchers.iter().map(matcher).collect();
             let rows = granule.may_select(&mut Conditions::new(&matchers));
             let found: String = rows.iter().map(usize::to_string).collect();
@@ -227,7 +259,12 @@ mod tests {
 
     #[test]
     fn labels_beyond_those_by_which_rows_are_found_rule_nothing_out() {
-        let one = |n: usize| identity(MetricType::Gauge, &[("__name__", "a"), (format!("l{n:02}").as_str(), "v")]);
+        let one = |n: usize| {
+            identity(
+                MetricType::Gauge,
+                &[("__name__", "a"), (format!("l{n:02}").as_str(), "v")],
+            )
+        };
         let granule = Granule::new((0..100).map(one).collect());
         for (label, expected) in [("l05", 1), ("l99", 100)] {
             let matchers = [Matcher::equal(label, "v")];

@@ -1,4 +1,5 @@
-//! Finds the stored rows behind the selected series. A row has one series id, which all series of a histogram share.
+//! Finds the stored rows behind the selected series. A row has one series id, which all series of a
+//! histogram share.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -37,11 +38,17 @@ pub(crate) async fn identities(
     most: usize,
     lifetime: &Arc<Lifetime>,
 ) -> Result<Identities, QueryError> {
-    let plan = Arc::new(read::plan(source, view, columns::of_series(false), wanted.predicate()).await?);
+    let plan =
+        Arc::new(read::plan(source, view, columns::of_series(false), wanted.predicate()).await?);
     let mut all = Identities::default();
-    let (mut identities, mut conditions) = (IdentityReader::new(options), Conditions::new(&wanted.matchers));
+    let (mut identities, mut conditions) = (
+        IdentityReader::new(options),
+        Conditions::new(&wanted.matchers),
+    );
     for unit in &plan.units {
-        let batches = scan::open(&plan, unit).await.map_err(|error| QueryError::of_stream(&error))?;
+        let batches = scan::open(&plan, unit)
+            .await
+            .map_err(|error| QueryError::of_stream(&error))?;
         let mut batches = batches.map_err(|error| QueryError::of_stream(&error));
         while let Some(batch) = batches.try_next().await? {
             lifetime.check()?;
@@ -50,9 +57,15 @@ pub(crate) async fn identities(
                 if all.whole.contains(&columns.id(at)) {
                     continue;
                 }
-                let Some(identity) = identities.read(&columns, at) else { continue };
+                let Some(identity) = identities.read(&columns, at) else {
+                    continue;
+                };
                 let parts = parts(&identity, texts.first(at));
-                match parts.iter().filter(|labels| conditions.select(labels)).count() {
+                match parts
+                    .iter()
+                    .filter(|labels| conditions.select(labels))
+                    .count()
+                {
                     0 => {}
                     selected if selected == parts.len() => drop(all.whole.insert(identity.id)),
                     _ => all.partly = Some(identity.labels.metric_name().to_owned()),
@@ -73,12 +86,22 @@ fn parts(identity: &Identity, text: Option<&str>) -> Vec<Labels> {
     }
     let mut parts = vec![identity.part("_count", None), identity.part("_sum", None)];
     if identity.kind == MetricType::Histogram {
-        let bounds = text.and_then(distribution::explicit).unwrap_or_default().bounds;
+        let bounds = text
+            .and_then(distribution::explicit)
+            .unwrap_or_default()
+            .bounds;
         let bounds = bounds.into_iter().chain([f64::INFINITY]);
         parts.extend(bounds.map(|bound| identity.part("_bucket", Some(("le", bound)))));
     } else {
-        let quantiles = text.and_then(distribution::summary).unwrap_or_default().quantiles;
-        parts.extend(quantiles.iter().map(|q| identity.part("", Some(("quantile", q.quantile)))));
+        let quantiles = text
+            .and_then(distribution::summary)
+            .unwrap_or_default()
+            .quantiles;
+        parts.extend(
+            quantiles
+                .iter()
+                .map(|q| identity.part("", Some(("quantile", q.quantile)))),
+        );
     }
     parts
 }

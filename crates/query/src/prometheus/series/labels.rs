@@ -29,8 +29,8 @@ pub struct MetricsOptions {
 pub enum Promoted {
     /// Only the listed attributes.
     Named(Vec<String>),
-    /// All except the listed attributes. Heartbeats get none, so an instance keeps its series when its attributes
-    /// change.
+    /// All except the listed attributes. Heartbeats get none, so an instance keeps its series when
+    /// its attributes change.
     AllBut(Vec<String>),
 }
 
@@ -63,7 +63,8 @@ pub(crate) const TARGET_INFO: &str = "target_info";
 pub(super) struct Resource {
     /// `job`, `instance`, and promoted attributes.
     pub labels: Pairs,
-    /// The `target_info` series. `None` if there is no `job` or `instance` to join on, or no other attribute.
+    /// The `target_info` series. `None` if there is no `job` or `instance` to join on, or no other
+    /// attribute.
     pub target: Option<Arc<Target>>,
 }
 
@@ -86,11 +87,14 @@ pub(super) struct Labeller<'a> {
 
 impl<'a> Labeller<'a> {
     pub fn new(options: &'a MetricsOptions) -> Self {
-        Labeller { options, resources: HashMap::new() }
+        Labeller {
+            options,
+            resources: HashMap::new(),
+        }
     }
 
-    /// Converts a resource, given as JSON. `service` is the name that all signals use, even if it did not come from
-    /// `service.name`.
+    /// Converts a resource, given as JSON. `service` is the name that all signals use, even if it
+    /// did not come from `service.name`.
     pub fn resource(&mut self, text: &str, service: &str) -> &Resource {
         if !self.resources.contains_key(text) {
             let resource = self.read_resource(text, service);
@@ -101,7 +105,12 @@ impl<'a> Labeller<'a> {
 
     fn read_resource(&self, text: &str, service: &str) -> Resource {
         let attributes = json::parse_object(text);
-        let find = |key: &str| attributes.iter().find(|(k, _)| k == key).map(|(_, value)| label_value(value));
+        let find = |key: &str| {
+            attributes
+                .iter()
+                .find(|(k, _)| k == key)
+                .map(|(_, value)| label_value(value))
+        };
         let mut labels = Pairs::new();
         if service != UNKNOWN_SERVICE {
             let job = match find("service.namespace").filter(|namespace| !namespace.is_empty()) {
@@ -115,33 +124,51 @@ impl<'a> Labeller<'a> {
         }
         let mut info = Pairs::new();
         for (key, value) in attributes.iter().filter(|(key, _)| !key.is_empty()) {
-            let pair = || (names::label_name(key, self.options.strategy), label_value(value));
+            let pair = || {
+                (
+                    names::label_name(key, self.options.strategy),
+                    label_value(value),
+                )
+            };
             if self.options.promoted.has(key) {
                 labels.push(pair());
             }
-            if !matches!(key.as_str(), "service.name" | "service.namespace" | "service.instance.id") {
+            if !matches!(
+                key.as_str(),
+                "service.name" | "service.namespace" | "service.instance.id"
+            ) {
                 info.push(pair());
             }
         }
-        Resource { target: target(&labels, info), labels }
+        Resource {
+            target: target(&labels, info),
+            labels,
+        }
     }
 
     /// Returns the labels of a point's attributes, given as JSON.
     pub fn attributes(&self, text: &str) -> Pairs {
         let attributes = json::parse_object(text);
         // Skip attributes with an empty key.
-        let pairs = attributes.iter().filter(|(key, _)| !key.is_empty()).map(|(key, value)| {
-            let name = names::label_name(key, self.options.strategy);
-            (name, label_value(value))
-        });
+        let pairs = attributes
+            .iter()
+            .filter(|(key, _)| !key.is_empty())
+            .map(|(key, value)| {
+                let name = names::label_name(key, self.options.strategy);
+                (name, label_value(value))
+            });
         joined(pairs.collect())
     }
 
     /// Returns the labels of a scope, if scope promotion is on.
     pub fn scope(&self, name: &str, version: &str) -> Pairs {
         let labels = [("otel_scope_name", name), ("otel_scope_version", version)];
-        let labels = labels.into_iter().filter(|(_, value)| self.options.promote_scope && !value.is_empty());
-        labels.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+        let labels = labels
+            .into_iter()
+            .filter(|(_, value)| self.options.promote_scope && !value.is_empty());
+        labels
+            .map(|(name, value)| (name.to_owned(), value.to_owned()))
+            .collect()
     }
 }
 
@@ -150,19 +177,28 @@ fn target(labels: &Pairs, info: Pairs) -> Option<Arc<Target>> {
     if labels.is_empty() || info.is_empty() {
         return None;
     }
-    let target = labels.iter().filter(|(name, _)| matches!(name.as_str(), "job" | "instance"));
+    let target = labels
+        .iter()
+        .filter(|(name, _)| matches!(name.as_str(), "job" | "instance"));
     let pairs: Pairs = joined(info).into_iter().chain(target.cloned()).collect();
     let labels = identity::named(&pairs, TARGET_INFO);
-    Some(Arc::new(Target { bytes: identity::bytes(&labels), place: slice::place(&labels), labels }))
+    Some(Arc::new(Target {
+        bytes: identity::bytes(&labels),
+        place: slice::place(&labels),
+        labels,
+    }))
 }
 
 /// Returns the labels of a series that arrived in Prometheus format: its unchanged attributes.
 pub(super) fn verbatim(attributes: &str) -> Pairs {
-    json::parse_object(attributes).into_iter().map(|(key, value)| (key, label_value(&value))).collect()
+    json::parse_object(attributes)
+        .into_iter()
+        .map(|(key, value)| (key, label_value(&value)))
+        .collect()
 }
 
-/// Returns an attribute's value as a label, as OpenTelemetry's collector writes it: text as it is, numbers in their
-/// shortest form, bytes in base64, lists and maps as JSON.
+/// Returns an attribute's value as a label, as OpenTelemetry's collector writes it: text as it is,
+/// numbers in their shortest form, bytes in base64, lists and maps as JSON.
 fn label_value(value: &Value) -> String {
     match value {
         Value::Str(text) => text.clone(),
@@ -187,8 +223,8 @@ fn number_label(number: f64) -> String {
     }
 }
 
-/// Merges attributes whose keys translate to the same label name. Their values are joined by `;` in key order. The
-/// input is already sorted by key.
+/// Merges attributes whose keys translate to the same label name. Their values are joined by `;` in
+/// key order. The input is already sorted by key.
 fn joined(pairs: Pairs) -> Pairs {
     let mut joined: Pairs = Vec::with_capacity(pairs.len());
     for (name, value) in pairs {
@@ -205,28 +241,47 @@ mod tests {
     use super::*;
 
     fn pairs(pairs: &[(&str, &str)]) -> Pairs {
-        pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
+        pairs
+            .iter()
+            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
+            .collect()
     }
 
     #[test]
     fn resources_become_job_and_instance() {
         let promoted = Promoted::Named(vec!["k8s.pod.name".into()]);
-        let promoted = MetricsOptions { promoted, ..Default::default() };
+        let promoted = MetricsOptions {
+            promoted,
+            ..Default::default()
+        };
         let mut labeller = Labeller::new(&promoted);
         let resource = labeller.resource(
             r#"{"k8s.pod.name":"p","service.instance.id":"i","service.name":"s","service.namespace":"n","zone":1}"#,
             "s",
         );
-        assert_eq!(resource.labels, pairs(&[("job", "n/s"), ("instance", "i"), ("k8s_pod_name", "p")]));
-        let info = r#"{__name__="target_info", instance="i", job="n/s", k8s_pod_name="p", zone="1"}"#;
-        assert_eq!(resource.target.as_ref().map(|target| target.labels.to_string()), Some(info.to_owned()));
+        assert_eq!(
+            resource.labels,
+            pairs(&[("job", "n/s"), ("instance", "i"), ("k8s_pod_name", "p")])
+        );
+        let info =
+            r#"{__name__="target_info", instance="i", job="n/s", k8s_pod_name="p", zone="1"}"#;
+        assert_eq!(
+            resource
+                .target
+                .as_ref()
+                .map(|target| target.labels.to_string()),
+            Some(info.to_owned())
+        );
         assert!(labeller.resource("{}", UNKNOWN_SERVICE).labels.is_empty());
     }
 
     #[test]
     fn all_but_some_may_be_promoted() {
         let promoted = Promoted::AllBut(vec!["service.name".into(), "process.pid".into()]);
-        let options = MetricsOptions { promoted, ..Default::default() };
+        let options = MetricsOptions {
+            promoted,
+            ..Default::default()
+        };
         let text = r#"{"process.pid":7,"service.name":"s","service.version":"2","zone":1.0}"#;
         let labels = pairs(&[("job", "s"), ("service_version", "2"), ("zone", "1")]);
         assert_eq!(Labeller::new(&options).resource(text, "s").labels, labels);
@@ -247,7 +302,10 @@ mod tests {
             assert_eq!(label_value(&Value::Double(number)), text);
         }
         assert_eq!(label_value(&Value::Bytes(vec![0, 255])), "AP8=");
-        assert_eq!(label_value(&Value::Array(vec![Value::Int(1), Value::Null])), "[1,null]");
+        assert_eq!(
+            label_value(&Value::Array(vec![Value::Int(1), Value::Null])),
+            "[1,null]"
+        );
     }
 
     #[test]
@@ -255,6 +313,9 @@ mod tests {
         let options = MetricsOptions::default();
         let labeller = Labeller::new(&options);
         let labels = labeller.attributes(r#"{"":"x","a.b":"1","a_b":"2","c":true,"d":1.5}"#);
-        assert_eq!(labels, pairs(&[("a_b", "1;2"), ("c", "true"), ("d", "1.5")]));
+        assert_eq!(
+            labels,
+            pairs(&[("a_b", "1;2"), ("c", "true"), ("d", "1.5")])
+        );
     }
 }

@@ -6,17 +6,26 @@ use prometheus::core::Collector;
 use prometheus::{IntCounter, IntGauge, opts};
 
 static HITS: LazyLock<IntCounter> = LazyLock::new(|| {
-    let opts = opts!("bonghwa_series_cache_hits_total", "Series of queries whose labels were kept");
+    let opts = opts!(
+        "bonghwa_series_cache_hits_total",
+        "Series of queries whose labels were kept"
+    );
     registered(IntCounter::with_opts(opts))
 });
 
 static MISSES: LazyLock<IntCounter> = LazyLock::new(|| {
-    let opts = opts!("bonghwa_series_cache_misses_total", "Series of queries whose labels were read");
+    let opts = opts!(
+        "bonghwa_series_cache_misses_total",
+        "Series of queries whose labels were read"
+    );
     registered(IntCounter::with_opts(opts))
 });
 
 pub(super) static BYTES: LazyLock<IntGauge> = LazyLock::new(|| {
-    registered(IntGauge::with_opts(opts!("bonghwa_series_cache_bytes", "Bytes of series' labels that are kept")))
+    registered(IntGauge::with_opts(opts!(
+        "bonghwa_series_cache_bytes",
+        "Bytes of series' labels that are kept"
+    )))
 });
 
 fn registered<T: Collector + Clone + 'static>(metric: prometheus::Result<T>) -> T {

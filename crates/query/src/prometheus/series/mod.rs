@@ -1,10 +1,11 @@
 //! Metrics as Prometheus' series, from blocks and tails: which series matchers select, their labels
 //! and their samples.
 //!
-//! Each row has an [`identity`], which the [`cache`] stores by id and by [`granule`]. [`read()`] visits each [`block`]
-//! and [`tail`], and reads only the samples that the [`conditions`] select. If rows may be deleted, it reads whole
-//! batches. [`gather`] builds the series, or passes them to a [`sink`] that keeps only names or counts. Several
-//! queriers may each read a slice of the series. [`heartbeat`] and [`replaced`] handle instances that fell silent.
+//! Each row has an [`identity`], which the [`cache`] stores by id and by [`granule`]. [`read()`]
+//! visits each [`block`] and [`tail`], and reads only the samples that the [`conditions`] select.
+//! If rows may be deleted, it reads whole batches. [`gather`] builds the series, or passes them to
+//! a [`sink`] that keeps only names or counts. Several queriers may each read a slice of the
+//! series. [`heartbeat`] and [`replaced`] handle instances that fell silent.
 
 mod block;
 mod cache;

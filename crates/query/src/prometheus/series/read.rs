@@ -28,7 +28,13 @@ use crate::storage::view::View;
 use crate::{Engine, QueryError};
 
 /// The labels whose values may come from a source other than attributes.
-const FROM_ELSEWHERE: [&str; 5] = [METRIC_NAME, "le", "quantile", "otel_scope_name", "otel_scope_version"];
+const FROM_ELSEWHERE: [&str; 5] = [
+    METRIC_NAME,
+    "le",
+    "quantile",
+    "otel_scope_name",
+    "otel_scope_version",
+];
 /// The maximum number of regex alternatives that are checked against label filters.
 const MOST_VALUES: usize = 16;
 
@@ -41,7 +47,8 @@ pub(crate) struct Wanted {
     pub(crate) matchers: Arc<[Matcher]>,
     /// The time range to read, in Unix milliseconds. Both ends are inclusive.
     pub(crate) range: (i64, i64),
-    /// The time windows that are needed, if not the whole range. Samples outside them may still be returned.
+    /// The time windows that are needed, if not the whole range. Samples outside them may still be
+    /// returned.
     pub(crate) windows: Option<Windows>,
     /// Which sample data is needed.
     pub(crate) samples: Taken,
@@ -60,15 +67,23 @@ pub(crate) enum Taken {
     Nothing,
     /// Only changes matter. Deltas are summed from the first sample that is read.
     Changes,
-    /// Absolute values matter. Deltas are summed from midnight (UTC), so values do not depend on the requested range.
-    /// This also reads the day's samples before the range.
+    /// Absolute values matter. Deltas are summed from midnight (UTC), so values do not depend on
+    /// the requested range. This also reads the day's samples before the range.
     Values,
 }
 
 impl Wanted {
     /// Creates a request that covers all slices.
     pub(crate) fn new(matchers: Arc<[Matcher]>, range: (i64, i64), samples: Taken) -> Self {
-        Wanted { matchers, range, windows: None, samples, slice: Slice::WHOLE, starts: false, ends: false }
+        Wanted {
+            matchers,
+            range,
+            windows: None,
+            samples,
+            slice: Slice::WHOLE,
+            starts: false,
+            ends: false,
+        }
     }
 
     pub(super) fn wants_samples(&self) -> bool {
@@ -78,7 +93,10 @@ impl Wanted {
     /// Extends the range back to the start of its first day.
     fn of_whole_days(&self) -> Self {
         let from = self.range.0.div_euclid(DAY_MS).saturating_mul(DAY_MS);
-        Wanted { range: (from, self.range.1), ..self.clone() }
+        Wanted {
+            range: (from, self.range.1),
+            ..self.clone()
+        }
     }
 }
 
@@ -100,26 +118,39 @@ impl Wanted {
     }
 
     fn equal(&self, label: &str) -> Option<&str> {
-        let equal = self.matchers.iter().find(|m| m.name == label && m.op == MatchOp::Equal && !m.value.is_empty());
+        let equal = self
+            .matchers
+            .iter()
+            .find(|m| m.name == label && m.op == MatchOp::Equal && !m.value.is_empty());
         equal.map(|m| m.value.as_str())
     }
 
-    /// Returns the metric name that the matchers require. `None` for `target_info`, which is derived from all metrics.
+    /// Returns the metric name that the matchers require. `None` for `target_info`, which is
+    /// derived from all metrics.
     pub(super) fn metric_names(&self) -> Option<Vec<String>> {
-        self.equal(METRIC_NAME).filter(|name| *name != TARGET_INFO).map(|name| vec![name.to_owned()])
+        self.equal(METRIC_NAME)
+            .filter(|name| *name != TARGET_INFO)
+            .map(|name| vec![name.to_owned()])
     }
 
-    /// Returns alternative token lists for each matcher. A matching series has all tokens of one list in its attributes
-    /// or resource.
+    /// Returns alternative token lists for each matcher. A matching series has all tokens of one
+    /// list in its attributes or resource.
     pub(super) fn tokens(&self) -> Vec<Vec<Vec<String>>> {
-        let told = self.matchers.iter().filter(|matcher| !FROM_ELSEWHERE.contains(&matcher.name.as_str()));
+        let told = self
+            .matchers
+            .iter()
+            .filter(|matcher| !FROM_ELSEWHERE.contains(&matcher.name.as_str()));
         let tokens = told.filter_map(|matcher| {
             let mut any: Vec<Vec<String>> = Vec::new();
             for parts in matcher.parts()? {
-                let tokens = parts.iter().flat_map(|part| tokens_of_part(part.text, part.starts, part.ends));
+                let tokens = parts
+                    .iter()
+                    .flat_map(|part| tokens_of_part(part.text, part.starts, part.ends));
                 let tokens: Vec<String> = tokens.map(str::to_owned).collect();
                 let of_number = tokens_of_number(&parts)?;
-                any.extend(of_number.filter(|other| !tokens.iter().all(|token| other.contains(token))));
+                any.extend(
+                    of_number.filter(|other| !tokens.iter().all(|token| other.contains(token))),
+                );
                 any.push(tokens);
             }
             (any.len() <= MOST_VALUES && any.iter().all(|all| !all.is_empty())).then_some(any)
@@ -127,27 +158,48 @@ impl Wanted {
         tokens.collect()
     }
 
-    /// Returns the services that can match the requested `job`. The job `namespace/name` belongs to the service `name`.
-    /// Points without a service may have their own `job` label.
+    /// Returns the services that can match the requested `job`. The job `namespace/name` belongs to
+    /// the service `name`. Points without a service may have their own `job` label.
     fn services(&self) -> Option<Vec<String>> {
         let job = self.equal("job")?;
-        let suffixes = job.match_indices('/').map(|(at, _)| job[at + 1..].to_owned());
-        Some(suffixes.chain([job.to_owned(), UNKNOWN_SERVICE.to_owned()]).collect())
+        let suffixes = job
+            .match_indices('/')
+            .map(|(at, _)| job[at + 1..].to_owned());
+        Some(
+            suffixes
+                .chain([job.to_owned(), UNKNOWN_SERVICE.to_owned()])
+                .collect(),
+        )
     }
 }
 
-/// Returns the stored tokens of a label value that may be a number. Blocks store numbers as JSON, but
-/// `labels::label_value` formats very large and small ones differently. Returns `None` if many numbers could match.
+/// Returns the stored tokens of a label value that may be a number. Blocks store numbers as JSON,
+/// but `labels::label_value` formats very large and small ones differently. Returns `None` if many
+/// numbers could match.
 fn tokens_of_number(parts: &[ValuePart<'_>]) -> Option<Option<Vec<String>>> {
-    if let [ValuePart { text, starts: true, ends: true }] = parts {
-        let Ok(number) = text.parse() else { return Some(None) };
+    if let [
+        ValuePart {
+            text,
+            starts: true,
+            ends: true,
+        },
+    ] = parts
+    {
+        let Ok(number) = text.parse() else {
+            return Some(None);
+        };
         let mut json = Vec::new();
         json::write_value(&mut json, &Value::Double(number));
         let json = String::from_utf8_lossy(&json);
-        return Some(Some(tokens_of_part(&json, true, true).map(str::to_owned).collect()));
+        return Some(Some(
+            tokens_of_part(&json, true, true)
+                .map(str::to_owned)
+                .collect(),
+        ));
     }
     let differs = |part: &ValuePart<'_>| {
-        part.text.contains("e+") || part.starts && part.text.trim_start_matches('-').starts_with("0.")
+        part.text.contains("e+")
+            || part.starts && part.text.trim_start_matches('-').starts_with("0.")
     };
     (!parts.iter().any(differs)).then_some(None)
 }
@@ -176,7 +228,14 @@ pub(crate) struct Reading {
 impl Reading {
     pub(crate) fn new(engine: &Engine, held: &Arc<Held>, lifetime: &Arc<Lifetime>) -> Self {
         let (options, cache) = (engine.metrics_options.clone(), engine.series_cache.clone());
-        Reading { options, cache, bounds: engine.bounds(), lifetime: lifetime.clone(), held: held.clone(), sink: None }
+        Reading {
+            options,
+            cache,
+            bounds: engine.bounds(),
+            lifetime: lifetime.clone(),
+            held: held.clone(),
+            sink: None,
+        }
     }
 
     fn gather<'a>(&'a self, source: &Source, wanted: &'a Wanted) -> Gather<'a> {
@@ -185,7 +244,12 @@ impl Reading {
     }
 
     fn within(&self) -> Within<'_> {
-        Within { bounds: self.bounds, lifetime: &self.lifetime, held: &self.held, sink: self.sink.as_ref() }
+        Within {
+            bounds: self.bounds,
+            lifetime: &self.lifetime,
+            held: &self.held,
+            sink: self.sink.as_ref(),
+        }
     }
 
     /// Reads the series of these parts, one part after another.
@@ -196,7 +260,11 @@ impl Reading {
         parts: &[Part],
         wanted: &Wanted,
     ) -> Result<Vec<(Labels, Found)>, QueryError> {
-        let latest = parts.iter().map(|part| part.unit.time().1).max().unwrap_or(i64::MAX);
+        let latest = parts
+            .iter()
+            .map(|part| part.unit.time().1)
+            .max()
+            .unwrap_or(i64::MAX);
         let mut gather = self.gather(source, wanted).until(latest);
         for Part { unit, granules } in parts {
             if self.within().has_enough() {
@@ -206,16 +274,28 @@ impl Reading {
             if let (Unit::Block(block), Some(granules)) = (&**unit, granules)
                 && let Some(reader) = block.reader()
             {
-                let block = Block { reader, tenant: &source.tenant, wanted, within: self.within() };
+                let block = Block {
+                    reader,
+                    tenant: &source.tenant,
+                    wanted,
+                    within: self.within(),
+                };
                 block.read(granules, &mut gather).await?;
                 continue;
             }
             if let Unit::Tail(tail) = &**unit {
-                let series = TailSeries { tail, plan, wanted, within: self.within() };
+                let series = TailSeries {
+                    tail,
+                    plan,
+                    wanted,
+                    within: self.within(),
+                };
                 series.read(&mut gather).await?;
                 continue;
             }
-            let batches = scan::open(plan, unit).await.map_err(|error| QueryError::of_stream(&error))?;
+            let batches = scan::open(plan, unit)
+                .await
+                .map_err(|error| QueryError::of_stream(&error))?;
             let mut batches = batches.map_err(|error| QueryError::of_stream(&error));
             while let Some(batch) = batches.try_next().await? {
                 // A tail's batches are as large as the requests that brought them.
@@ -238,17 +318,22 @@ pub(crate) async fn read(
     wanted: &Wanted,
     reading: &Reading,
 ) -> Result<Vec<(Labels, Found)>, QueryError> {
-    let heartbeats =
-        Heartbeats::of(&wanted.matchers, wanted.range, &reading.options.push_up).filter(|_| wanted.wants_samples());
+    let heartbeats = Heartbeats::of(&wanted.matchers, wanted.range, &reading.options.push_up)
+        .filter(|_| wanted.wants_samples());
     let mut found = gathered(source, view, wanted, heartbeats, reading).await?;
     if wanted.samples == Taken::Values && found.iter().any(|(_, found)| found.delta) {
         let days = wanted.of_whole_days();
         if days.range != wanted.range {
-            reading.held.let_go((found.len() as u64, found.iter().map(|(_, found)| found.weight()).sum()));
+            reading.held.let_go((
+                found.len() as u64,
+                found.iter().map(|(_, found)| found.weight()).sum(),
+            ));
             drop(found);
             found = gathered(source, view, &days, heartbeats, reading).await?;
         }
-        found.iter_mut().for_each(|(_, found)| found.daily = found.delta);
+        found
+            .iter_mut()
+            .for_each(|(_, found)| found.daily = found.delta);
     }
     if let Some(heartbeats) = heartbeats {
         let as_of = view.missing.is_empty().then_some(view.as_of / 1_000_000);
@@ -256,7 +341,9 @@ pub(crate) async fn read(
             let before = found.weight();
             heartbeats.complete(found, as_of);
             reading.held.let_go((0, before));
-            reading.within().check_held(reading.held.add((0, found.weight())))?;
+            reading
+                .within()
+                .check_held(reading.held.add((0, found.weight())))?;
         }
     }
     if wanted.ends && view.missing.is_empty() {
@@ -265,7 +352,8 @@ pub(crate) async fn read(
     Ok(found)
 }
 
-/// Marks the series of replaced instances as stale. Their `up` series continues, and reports them as down.
+/// Marks the series of replaced instances as stale. Their `up` series continues, and reports them
+/// as down.
 async fn end_replaced(
     found: &mut [(Labels, Found)],
     source: &Arc<Source>,
@@ -278,13 +366,30 @@ async fn end_replaced(
     if periods.is_empty() {
         return Ok(());
     }
-    let up =
-        [Matcher::equal(METRIC_NAME, heartbeat::METRIC), Matcher::equal(heartbeat::SOURCE_LABEL, heartbeat::SOURCE)];
-    let up: Arc<[Matcher]> =
-        wanted.matchers.iter().filter(|matcher| matcher.name == "job").cloned().chain(up).collect();
+    let up = [
+        Matcher::equal(METRIC_NAME, heartbeat::METRIC),
+        Matcher::equal(heartbeat::SOURCE_LABEL, heartbeat::SOURCE),
+    ];
+    let up: Arc<[Matcher]> = wanted
+        .matchers
+        .iter()
+        .filter(|matcher| matcher.name == "job")
+        .cloned()
+        .chain(up)
+        .collect();
     for period in periods {
-        let reading = Reading { held: Held::new(&reading.lifetime), ..reading.clone() };
-        let beats = match gathered(source, view, &Wanted::new(up.clone(), period, Taken::Changes), None, &reading).await
+        let reading = Reading {
+            held: Held::new(&reading.lifetime),
+            ..reading.clone()
+        };
+        let beats = match gathered(
+            source,
+            view,
+            &Wanted::new(up.clone(), period, Taken::Changes),
+            None,
+            &reading,
+        )
+        .await
         {
             // The query did not ask for these heartbeats, so their number must not fail it.
             Err(QueryError::Limit { .. }) => Vec::new(),
@@ -292,7 +397,10 @@ async fn end_replaced(
         };
         ends.find(&selected, &Reports::of(&beats), period);
     }
-    found.iter_mut().filter(|(_, found)| !found.heartbeats).for_each(|(labels, found)| ends.mark(labels, found));
+    found
+        .iter_mut()
+        .filter(|(_, found)| !found.heartbeats)
+        .for_each(|(labels, found)| ends.mark(labels, found));
     Ok(())
 }
 
@@ -314,10 +422,19 @@ async fn gathered(
         return reading.parts(source, &plan, &parts, wanted).await;
     }
     let shared = shares.into_iter().map(|parts| {
-        let (source, plan, wanted, reading) = (source.clone(), plan.clone(), wanted.clone(), reading.clone());
+        let (source, plan, wanted, reading) = (
+            source.clone(),
+            plan.clone(),
+            wanted.clone(),
+            reading.clone(),
+        );
         // A separate task lets decoding use more than one core. It ends with the query.
         let task = seam::spawn(async move { reading.parts(&source, &plan, &parts, &wanted).await });
-        async move { task.join().await.unwrap_or_else(|| Err(QueryError::Internal("a read was stopped".into()))) }
+        async move {
+            task.join()
+                .await
+                .unwrap_or_else(|| Err(QueryError::Internal("a read was stopped".into())))
+        }
     });
     let mut shares = try_join_all(shared).await?.into_iter();
     let first = shares.next().unwrap_or_default();
@@ -326,7 +443,10 @@ async fn gathered(
     }
     let mut all = reading.gather(source, wanted);
     for found in std::iter::once(first).chain(shares) {
-        let held = (found.len() as u64, found.iter().map(|(_, found)| found.weight()).sum());
+        let held = (
+            found.len() as u64,
+            found.iter().map(|(_, found)| found.weight()).sum(),
+        );
         all.merge(found);
         reading.held.let_go(held);
         reading.within().check(&mut all)?;
@@ -341,7 +461,15 @@ pub(super) async fn plan(
     columns: Vec<Column>,
     predicate: Predicate,
 ) -> Result<TablePlan, QueryError> {
-    plan::plan_with(source, view, columns, columns::of_samples(), predicate, true).await
+    plan::plan_with(
+        source,
+        view,
+        columns,
+        columns::of_samples(),
+        predicate,
+        true,
+    )
+    .await
 }
 
 /// A unit to read, or some granules of a block that can be read by rows.
@@ -357,25 +485,44 @@ impl Part {
             Unit::Block(block) if !unit.may_hold_deleted() => block.granules(),
             _ => None,
         };
-        let Some(granules) = granules else { return vec![Part { unit, granules: None }] };
+        let Some(granules) = granules else {
+            return vec![Part {
+                unit,
+                granules: None,
+            }];
+        };
         let mut parts: Vec<Part> = Vec::new();
         for granule in granules {
-            match parts.last_mut().filter(|last| last.rows() < rows).and_then(|last| last.granules.as_mut()) {
+            match parts
+                .last_mut()
+                .filter(|last| last.rows() < rows)
+                .and_then(|last| last.granules.as_mut())
+            {
                 Some(last) => last.push(granule),
-                None => parts.push(Part { unit: unit.clone(), granules: Some(vec![granule]) }),
+                None => parts.push(Part {
+                    unit: unit.clone(),
+                    granules: Some(vec![granule]),
+                }),
             }
         }
         parts
     }
 
     fn rows(&self) -> u64 {
-        let of_granules = |granules: &Vec<RowRange>| granules.iter().map(|granule| granule.rows.len() as u64).sum();
-        self.granules.as_ref().map_or_else(|| self.unit.rows(), of_granules)
+        let of_granules = |granules: &Vec<RowRange>| {
+            granules
+                .iter()
+                .map(|granule| granule.rows.len() as u64)
+                .sum()
+        };
+        self.granules
+            .as_ref()
+            .map_or_else(|| self.unit.rows(), of_granules)
     }
 }
 
-/// Distributes the units over `tasks` tasks in time order, so that samples arrive nearly sorted within and across
-/// tasks. Overlapping units are in write order.
+/// Distributes the units over `tasks` tasks in time order, so that samples arrive nearly sorted
+/// within and across tasks. Overlapping units are in write order.
 fn by_time(plan: &TablePlan, tasks: usize) -> Vec<Vec<Part>> {
     let mut units = plan.units.clone();
     units.sort_by_key(|unit| unit.time());
@@ -397,8 +544,8 @@ fn by_time(plan: &TablePlan, tasks: usize) -> Vec<Vec<Part>> {
     shares
 }
 
-/// Puts overlapping units of a time-sorted list into write order. If two samples have the same time, the one read last
-/// wins.
+/// Puts overlapping units of a time-sorted list into write order. If two samples have the same
+/// time, the one read last wins.
 fn later_last(units: &mut [Arc<Unit>]) {
     let (mut first, mut end) = (0, i64::MIN);
     for at in 0..units.len() {
@@ -422,16 +569,23 @@ impl Within<'_> {
     pub(super) fn check(&self, gather: &mut Gather<'_>) -> Result<(), QueryError> {
         let held = self.held.add(gather.grown());
         let (reached, limit) = (gather.count(), self.bounds.limits.series);
-        // The limit applies per selector. Tasks are not summed, because they hold the same series for different times.
+        // The limit applies per selector. Tasks are not summed, because they hold the same series
+        // for different times.
         if reached > limit {
-            return Err(QueryError::Limit { what: "series", reached, limit, key: "query.max_series" });
+            return Err(QueryError::Limit {
+                what: "series",
+                reached,
+                limit,
+                key: "query.max_series",
+            });
         }
         self.check_held(held)
     }
 
     /// Checks the held series and samples against the limits.
     fn check_held(&self, held: (u64, u64)) -> Result<(), QueryError> {
-        self.held.check(held, self.sink.map_or(0, |to| to.sink.bytes()), self.bounds)?;
+        self.held
+            .check(held, self.sink.map_or(0, |to| to.sink.bytes()), self.bounds)?;
         self.lifetime.check()
     }
 }

@@ -1,5 +1,5 @@
-//! Collects label names, label values or cardinality counts. It keeps little or nothing per series, so the number of
-//! series needs no limit.
+//! Collects label names, label values or cardinality counts. It keeps little or nothing per series,
+//! so the number of series needs no limit.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -58,7 +58,12 @@ impl Collected {
 
 impl Sink {
     pub(crate) fn new(asked: Asked) -> Arc<Self> {
-        Arc::new(Sink { asked, collected: Mutex::default(), bytes: AtomicU64::new(0), full: AtomicBool::new(false) })
+        Arc::new(Sink {
+            asked,
+            collected: Mutex::default(),
+            bytes: AtomicU64::new(0),
+            full: AtomicBool::new(false),
+        })
     }
 
     /// Returns the approximate memory usage, in bytes.
@@ -93,7 +98,10 @@ impl Sink {
             }
             Asked::Values(name, most) => {
                 enough = *most;
-                Some(labels.get(name)).filter(|value| !value.is_empty()).into_iter().for_each(keep);
+                Some(labels.get(name))
+                    .filter(|value| !value.is_empty())
+                    .into_iter()
+                    .for_each(keep);
             }
             Asked::Counts => {
                 if collected.counted.insert(labels.hash64()) {
@@ -118,7 +126,9 @@ fn count(counts: &mut Counts, name: &str, value: &str) -> usize {
         bytes += name.len() + TEXT_BYTES;
         counts.insert(name.to_owned(), HashMap::new());
     }
-    let Some(values) = counts.get_mut(name) else { return bytes };
+    let Some(values) = counts.get_mut(name) else {
+        return bytes;
+    };
     match values.get_mut(value) {
         Some(count) => *count += 1,
         None => {

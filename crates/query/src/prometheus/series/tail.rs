@@ -1,4 +1,5 @@
-//! Reads one tail in three stages: series ids, the labels of uncached series, and the samples of selected series.
+//! Reads one tail in three stages: series ids, the labels of uncached series, and the samples of
+//! selected series.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -39,7 +40,10 @@ impl TailSeries<'_> {
         let mut wanted: HashMap<u128, Arc<Identity>, FixedState> = HashMap::default();
         let (mut numbers, mut distributions) = (false, false);
         for (id, identity) in ids.into_iter().zip(known) {
-            let Some(identity) = identity.flatten().filter(|identity| gather.wants(identity)) else { continue };
+            let Some(identity) = identity.flatten().filter(|identity| gather.wants(identity))
+            else {
+                continue;
+            };
             if self.wanted.wants_samples() || identity.has_bounds() {
                 numbers |= identity.is_number();
                 distributions |= !identity.is_number();
@@ -57,8 +61,14 @@ impl TailSeries<'_> {
         } else {
             vec![Column::List("buckets")]
         };
-        let of: Vec<u128> = if wanted.len() == count { Vec::new() } else { wanted.keys().copied().collect() };
-        let columns = std::iter::once(Column::Base("series_id")).chain(lists).collect();
+        let of: Vec<u128> = if wanted.len() == count {
+            Vec::new()
+        } else {
+            wanted.keys().copied().collect()
+        };
+        let columns = std::iter::once(Column::Base("series_id"))
+            .chain(lists)
+            .collect();
         for batch in self.ask(columns, &of).await? {
             // A single batch may contain all series of the tail.
             for first in (0..batch.num_rows()).step_by(ROWS) {
@@ -109,7 +119,11 @@ impl TailSeries<'_> {
             self.within.check(gather)?;
             tokio::task::yield_now().await;
         }
-        let kept = gather.cache().keep_series(read.iter().map(|(id, known)| (*id, known.clone())).collect());
+        let kept = gather.cache().keep_series(
+            read.iter()
+                .map(|(id, known)| (*id, known.clone()))
+                .collect(),
+        );
         for (known, kept) in read.values_mut().zip(kept) {
             *known = kept;
         }
@@ -122,13 +136,25 @@ impl TailSeries<'_> {
     /// Requests columns from the leader, for the listed series or for all that may match.
     async fn ask(&self, columns: Vec<Column>, of: &[u128]) -> Result<Vec<RecordBatch>, QueryError> {
         // A matcher that allows several values requires no single word.
-        let tokens = self.wanted.tokens().into_iter().filter(|any| any.len() == 1).flatten().flatten().collect();
-        let predicate = Predicate { tokens, ..self.plan.request.predicate.clone() };
+        let tokens = self
+            .wanted
+            .tokens()
+            .into_iter()
+            .filter(|any| any.len() == 1)
+            .flatten()
+            .flatten()
+            .collect();
+        let predicate = Predicate {
+            tokens,
+            ..self.plan.request.predicate.clone()
+        };
         let of = if of.len() > MOST_IDS { &[] } else { of };
         let request = v1::TailRequest {
             by_series: true,
             series_ids: of.iter().flat_map(|id| id.to_be_bytes()).collect(),
-            ..self.tail.request(&self.plan.request.tenant, &columns, &predicate)
+            ..self
+                .tail
+                .request(&self.plan.request.tenant, &columns, &predicate)
         };
         let batches = self.tail.leader.tail(request).await?;
         Ok(batches.try_collect().await?)
@@ -137,5 +163,7 @@ impl TailSeries<'_> {
 
 fn ids_of(batch: &RecordBatch) -> Result<Vec<u128>, QueryError> {
     let ids = columns::text(batch, "series_id")?;
-    Ok((0..ids.len()).map(|row| columns::parse_id(ids.value(row))).collect())
+    Ok((0..ids.len())
+        .map(|row| columns::parse_id(ids.value(row)))
+        .collect())
 }

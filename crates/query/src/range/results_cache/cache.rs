@@ -43,10 +43,18 @@ impl ResultsCache {
     /// Creates a cache of about `capacity` bytes.
     pub(crate) fn new(capacity: usize) -> Self {
         metrics::show();
-        let weigh = |key: &Key, entry: &Arc<Entry>| key.query.len() + entry.part.bytes() + ENTRY_BYTES;
+        let weigh =
+            |key: &Key, entry: &Arc<Entry>| key.query.len() + entry.part.bytes() + ENTRY_BYTES;
         // Entries are few and large, so a single shard gets the whole capacity.
-        let build = || CacheBuilder::new(capacity).with_shards(1).with_weighter(weigh).build();
-        ResultsCache { kept: (capacity > 0).then(build) }
+        let build = || {
+            CacheBuilder::new(capacity)
+                .with_shards(1)
+                .with_weighter(weigh)
+                .build()
+        };
+        ResultsCache {
+            kept: (capacity > 0).then(build),
+        }
     }
 
     /// Returns whether the cache is enabled.
@@ -55,7 +63,10 @@ impl ResultsCache {
     }
 
     pub(super) fn get(&self, key: &Key) -> Option<Arc<Entry>> {
-        self.kept.as_ref()?.get(key).map(|entry| entry.value().clone())
+        self.kept
+            .as_ref()?
+            .get(key)
+            .map(|entry| entry.value().clone())
     }
 
     pub(super) fn insert(&self, key: Key, entry: Arc<Entry>) {
@@ -68,9 +79,12 @@ impl ResultsCache {
         metrics::BYTES.set(i64::try_from(kept.usage()).unwrap_or(i64::MAX));
     }
 
-    /// Returns whether an answer of this size may be cached. A larger one would leave no room for others.
+    /// Returns whether an answer of this size may be cached. A larger one would leave no room for
+    /// others.
     pub(super) fn holds(&self, bytes: usize) -> bool {
-        self.kept.as_ref().is_some_and(|kept| bytes <= kept.capacity() / 2)
+        self.kept
+            .as_ref()
+            .is_some_and(|kept| bytes <= kept.capacity() / 2)
     }
 
     /// Returns the current size of the cache, in bytes.
@@ -81,6 +95,8 @@ impl ResultsCache {
 
 impl fmt::Debug for ResultsCache {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("PastCache").field("bytes", &self.bytes()).finish_non_exhaustive()
+        f.debug_struct("PastCache")
+            .field("bytes", &self.bytes())
+            .finish_non_exhaustive()
     }
 }

@@ -6,7 +6,10 @@ use prometheus::core::Collector;
 use prometheus::{IntCounter, IntGauge, opts};
 
 static HITS: LazyLock<IntCounter> = LazyLock::new(|| {
-    let opts = opts!("bonghwa_results_cache_hits_total", "Steps of range queries whose values were kept");
+    let opts = opts!(
+        "bonghwa_results_cache_hits_total",
+        "Steps of range queries whose values were kept"
+    );
     registered(IntCounter::with_opts(opts))
 });
 

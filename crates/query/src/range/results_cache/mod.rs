@@ -1,9 +1,10 @@
 //! The results cache stores the values of range queries by step.
 //!
-//! Steps are grouped into buckets of fixed length, and a bucket may be partly cached (`steps`). So a refreshed
-//! dashboard evaluates only the newest minutes. A value is cached only if all its samples are in blocks. It stays valid
-//! while the blocks and deletes of its range are unchanged and no tail overlaps it (`fingerprint`). Late writes,
-//! deletes, compaction and retention therefore invalidate it. Only queries with independent steps are cached.
+//! Steps are grouped into buckets of fixed length, and a bucket may be partly cached (`steps`). So
+//! a refreshed dashboard evaluates only the newest minutes. A value is cached only if all its
+//! samples are in blocks. It stays valid while the blocks and deletes of its range are unchanged
+//! and no tail overlaps it (`fingerprint`). Late writes, deletes, compaction and retention
+//! therefore invalidate it. Only queries with independent steps are cached.
 
 mod cache;
 mod fingerprint;

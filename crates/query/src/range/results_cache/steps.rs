@@ -20,8 +20,8 @@ const BUCKET_MS: i64 = 2 * 3600 * 1000;
 const BUCKET_STEPS: i64 = 128;
 /// If there are more uncached runs of steps than this, they are evaluated as one.
 const MOST_RUNS: usize = 4;
-/// Most late samples arrive within this time. Steps closer to the tails or to now are not cached, because late samples
-/// would invalidate them.
+/// Most late samples arrive within this time. Steps closer to the tails or to now are not cached,
+/// because late samples would invalidate them.
 const SETTLING_MS: i64 = 120_000;
 /// The approximate size of a cached value, and the overhead of a cached series, in bytes.
 const POINT_BYTES: usize = 8;
@@ -84,7 +84,14 @@ impl CachedSteps {
         evaluation: &Evaluation,
         margin_ms: i64,
     ) -> Option<Self> {
-        let Job { tenants, query, params, caching, views, .. } = *job;
+        let Job {
+            tenants,
+            query,
+            params,
+            caching,
+            views,
+            ..
+        } = *job;
         if caching == Caching::Off || !cache.is_open() || !job.is_divisible() {
             return None;
         }
@@ -111,7 +118,10 @@ impl CachedSteps {
         let mut buckets = Vec::new();
         let mut first = self.start_ms;
         while first <= self.last_ms {
-            let start_ms = (first - phase).div_euclid(length).saturating_mul(length).saturating_add(phase);
+            let start_ms = (first - phase)
+                .div_euclid(length)
+                .saturating_mul(length)
+                .saturating_add(phase);
             let end_ms = start_ms.saturating_add(length);
             buckets.push(Bucket {
                 start_ms,
@@ -125,7 +135,10 @@ impl CachedSteps {
 
     /// Returns a bucket's cache entry, if its fingerprint still matches the views.
     fn entry(&self, start_ms: i64) -> Option<Arc<Entry>> {
-        let entry = self.cache.get(&Key { query: self.query.clone(), start_ms })?;
+        let entry = self.cache.get(&Key {
+            query: self.query.clone(),
+            start_ms,
+        })?;
         let holds = entry.window_ms.1 < self.seen.tails_from_ms()
             && entry.fingerprint == self.seen.fingerprint(entry.window_ms);
         holds.then_some(entry)
@@ -136,7 +149,10 @@ impl CachedSteps {
         let mut segments: Vec<Segment> = Vec::new();
         for Bucket { asked, entry, .. } in &self.buckets {
             let kept = entry.as_ref().and_then(|entry| {
-                let (from, to) = (entry.part.from_ms().max(asked.0), entry.part.to_ms().min(asked.1));
+                let (from, to) = (
+                    entry.part.from_ms().max(asked.0),
+                    entry.part.to_ms().min(asked.1),
+                );
                 (from <= to).then(|| (entry.clone(), from, to))
             });
             match kept {
@@ -181,26 +197,55 @@ impl CachedSteps {
     /// Caches the steps from `from` to `to` whose samples are all in blocks.
     fn keep(&mut self, answer: &Answer, from: i64, to: i64) {
         let (series, points) = values(answer);
-        if !self.cache.holds(series * SERIES_BYTES + points * POINT_BYTES) {
+        if !self
+            .cache
+            .holds(series * SERIES_BYTES + points * POINT_BYTES)
+        {
             return;
         }
-        let settled = self.seen.tails_from_ms().min(seam::unix_nanos() / 1_000_000).saturating_sub(SETTLING_MS);
+        let settled = self
+            .seen
+            .tails_from_ms()
+            .min(seam::unix_nanos() / 1_000_000)
+            .saturating_sub(SETTLING_MS);
         let last = settled.saturating_sub(self.reach_ms.1);
         for at in 0..self.buckets.len() {
-            let Bucket { start_ms, asked, ref entry } = self.buckets[at];
+            let Bucket {
+                start_ms,
+                asked,
+                ref entry,
+            } = self.buckets[at];
             let from = asked.0.max(from);
             let to = asked.1.min(to).min(last);
             if from > to {
                 continue;
             }
             let to = from + (to - from) / self.step_ms * self.step_ms;
-            let Some(part) = Part::cut(answer, self.step_ms, from, to) else { return };
-            let part = entry.as_ref().and_then(|entry| entry.part.joined(&part)).unwrap_or(part);
+            let Some(part) = Part::cut(answer, self.step_ms, from, to) else {
+                return;
+            };
+            let part = entry
+                .as_ref()
+                .and_then(|entry| entry.part.joined(&part))
+                .unwrap_or(part);
             let (before, after) = self.reach_ms;
-            let window_ms = (part.from_ms().saturating_sub(before), part.to_ms().saturating_add(after));
-            let entry = Arc::new(Entry { fingerprint: self.seen.fingerprint(window_ms), window_ms, part });
+            let window_ms = (
+                part.from_ms().saturating_sub(before),
+                part.to_ms().saturating_add(after),
+            );
+            let entry = Arc::new(Entry {
+                fingerprint: self.seen.fingerprint(window_ms),
+                window_ms,
+                part,
+            });
             self.buckets[at].entry = Some(entry.clone());
-            self.cache.insert(Key { query: self.query.clone(), start_ms }, entry);
+            self.cache.insert(
+                Key {
+                    query: self.query.clone(),
+                    start_ms,
+                },
+                entry,
+            );
         }
     }
 }
@@ -210,9 +255,16 @@ pub(crate) fn bucket_ms(step_ms: i64) -> i64 {
     step_ms.saturating_mul(((BUCKET_MS - 1) / step_ms + 1).max(BUCKET_STEPS))
 }
 
-/// Merges cached and new steps into one answer. Checks the total points and the newly read samples against the limits.
+/// Merges cached and new steps into one answer. Checks the total points and the newly read samples
+/// against the limits.
 pub(crate) fn put_together(mut pieces: Vec<Piece>, limits: Limits) -> Result<Answer, Error> {
-    let limit = |what, reached, limit| Err(Error::Limit { what, reached, limit });
+    let limit = |what, reached, limit| {
+        Err(Error::Limit {
+            what,
+            reached,
+            limit,
+        })
+    };
     if let [Piece::New(..)] = pieces.as_slice()
         && let Some(Piece::New(answer, ..)) = pieces.pop()
     {
@@ -238,8 +290,13 @@ pub(crate) fn put_together(mut pieces: Vec<Piece>, limits: Limits) -> Result<Ans
 /// If there are too many uncached runs, replaces them with one run from the first to the last.
 fn in_few_runs(segments: Vec<Segment>) -> Vec<Segment> {
     let is_rest = |segment: &Segment| matches!(segment, Segment::Rest(..));
-    let (first, last) = (segments.iter().position(is_rest), segments.iter().rposition(is_rest));
-    let (Some(first), Some(last)) = (first, last) else { return segments };
+    let (first, last) = (
+        segments.iter().position(is_rest),
+        segments.iter().rposition(is_rest),
+    );
+    let (Some(first), Some(last)) = (first, last) else {
+        return segments;
+    };
     if segments.iter().filter(|segment| is_rest(segment)).count() <= MOST_RUNS {
         return segments;
     }
@@ -264,11 +321,17 @@ fn in_few_runs(segments: Vec<Segment>) -> Vec<Segment> {
 
 /// Counts the series and values of an answer.
 fn values(answer: &Answer) -> (usize, usize) {
-    let Value::Matrix(series) = &answer.value else { return (0, 0) };
+    let Value::Matrix(series) = &answer.value else {
+        return (0, 0);
+    };
     let mut values = 0;
     for one in series {
         values += one.floats.len();
-        values += one.histograms.iter().map(|(_, histogram)| histogram.weight() as usize).sum::<usize>();
+        values += one
+            .histograms
+            .iter()
+            .map(|(_, histogram)| histogram.weight() as usize)
+            .sum::<usize>();
     }
     (series.len(), values)
 }
@@ -281,7 +344,14 @@ fn key(tenants: &TenantSet, query: &dyn Language, params: &Params) -> Arc<str> {
         key.push('|');
     }
     // Writing to a String cannot fail.
-    let _ = write!(key, "\n{} {} {} {}\n", query.name(), params.step_ms, params.lookback_ms, params.subquery_step_ms);
+    let _ = write!(
+        key,
+        "\n{} {} {} {}\n",
+        query.name(),
+        params.step_ms,
+        params.lookback_ms,
+        params.subquery_step_ms
+    );
     // Use the original text, because annotations refer to positions in it.
     key.push_str(query.text());
     key.into()
@@ -296,13 +366,24 @@ mod tests {
 
     /// `k` stands for ten cached steps, `R` for ten uncached ones.
     fn segments(shape: &str) -> Vec<Segment> {
-        let answer =
-            Answer { value: Value::Matrix(Vec::new()), annotations: Annotations::default(), stats: Stats::default() };
+        let answer = Answer {
+            value: Value::Matrix(Vec::new()),
+            annotations: Annotations::default(),
+            stats: Stats::default(),
+        };
         let part = Part::cut(&answer, 1, 0, 9).unwrap();
-        let entry = Arc::new(Entry { part, window_ms: (0, 9), fingerprint: Default::default() });
+        let entry = Arc::new(Entry {
+            part,
+            window_ms: (0, 9),
+            fingerprint: Default::default(),
+        });
         let segment = |(at, kind): (usize, char)| {
             let (from, to) = (10 * at as i64, 10 * at as i64 + 9);
-            if kind == 'k' { Segment::Kept(entry.clone(), from, to) } else { Segment::Rest(from, to) }
+            if kind == 'k' {
+                Segment::Kept(entry.clone(), from, to)
+            } else {
+                Segment::Rest(from, to)
+            }
         };
         shape.chars().enumerate().map(segment).collect()
     }
@@ -312,7 +393,10 @@ mod tests {
         for (shape, expected) in [
             ("", ""),
             ("kkk", "k0-9 k10-19 k20-29"),
-            ("kRkRkRkR", "k0-9 R10-19 k20-29 R30-39 k40-49 R50-59 k60-69 R70-79"),
+            (
+                "kRkRkRkR",
+                "k0-9 R10-19 k20-29 R30-39 k40-49 R50-59 k60-69 R70-79",
+            ),
             ("kRkRkRkRkRk", "k0-9 R10-99 k100-109"),
             ("RkRkRkRkR", "R0-89"),
         ] {

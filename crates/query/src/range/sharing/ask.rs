@@ -42,45 +42,76 @@ type Numbered<'a> = Vec<(usize, Share<'a>)>;
 pub(super) enum Part<'a> {
     /// Evaluate all series from the given first step to the given last step.
     Steps(i64, i64),
-    /// The folds of one slice of the series. With `apart`, it stops if the steps are not independent.
-    Series { slice: Slice, evaluation: &'a Evaluation, apart: bool },
+    /// The folds of one slice of the series. With `apart`, it stops if the steps are not
+    /// independent.
+    Series {
+        slice: Slice,
+        evaluation: &'a Evaluation,
+        apart: bool,
+    },
 }
 
 impl Engine {
-    /// Evaluates all time shares of a query. The first error fails the query and cancels the other shares.
-    pub(crate) async fn evaluate_shares(&self, job: &Job<'_>, shares: Shares) -> Result<Vec<Piece>, Stop> {
-        let Shares { segments, queriers, reach_ms } = shares;
+    /// Evaluates all time shares of a query. The first error fails the query and cancels the other
+    /// shares.
+    pub(crate) async fn evaluate_shares(
+        &self,
+        job: &Job<'_>,
+        shares: Shares,
+    ) -> Result<Vec<Piece>, Stop> {
+        let Shares {
+            segments,
+            queriers,
+            reach_ms,
+        } = shares;
         // A share is evaluated by one querier alone.
-        let job = &Job { queriers: &[], ..*job };
+        let job = &Job {
+            queriers: &[],
+            ..*job
+        };
         let share = |steps: (i64, i64)| Share {
             part: Part::Steps(steps.0, steps.1),
             time: self.time_of_steps(job, steps, reach_ms),
         };
         let of_querier = |number: usize| {
-            let own = segments.iter().enumerate().filter(|(_, (_, querier))| *querier == number);
-            own.filter_map(|(at, (segment, _))| Some((at, share(rest(segment)?)))).collect::<Vec<_>>()
+            let own = segments
+                .iter()
+                .enumerate()
+                .filter(|(_, (_, querier))| *querier == number);
+            own.filter_map(|(at, (segment, _))| Some((at, share(rest(segment)?))))
+                .collect::<Vec<_>>()
         };
-        let asked = queriers.iter().enumerate().map(|(number, address)| (address.clone(), of_querier(number)));
-        let made = self.asked(job, busy(&segments).len(), asked.collect()).await;
+        let asked = queriers
+            .iter()
+            .enumerate()
+            .map(|(number, address)| (address.clone(), of_querier(number)));
+        let made = self
+            .asked(job, busy(&segments).len(), asked.collect())
+            .await;
         if matches!(made, Err(Stop::Whole)) {
-            self.distribution().into_iter().for_each(|distribution| distribution.whole.learn(name(job)));
+            self.distribution()
+                .into_iter()
+                .for_each(|distribution| distribution.whole.learn(name(job)));
         }
         let mut made = made?.into_iter();
         let mut pieces = Vec::with_capacity(segments.len());
         for (segment, _) in segments {
             pieces.push(match segment {
                 Segment::Kept(entry, from, to) => Piece::Kept(entry, from, to),
-                Segment::Rest(from, to) => {
-                    Piece::New(made.next().and_then(ShareResult::answer).ok_or_else(lost)?, from, to)
-                }
+                Segment::Rest(from, to) => Piece::New(
+                    made.next().and_then(ShareResult::answer).ok_or_else(lost)?,
+                    from,
+                    to,
+                ),
             });
         }
         Ok(pieces)
     }
 
-    /// Lets each querier of the job fold one slice of the series. With `apart`, it stops if the steps are not
-    /// independent.
-    // Boxed because the future's type is recursive: to the compiler, a local share could be shared again.
+    /// Lets each querier of the job fold one slice of the series. With `apart`, it stops if the
+    /// steps are not independent.
+    // Boxed because the future's type is recursive: to the compiler, a local share could be shared
+    // again.
     pub(crate) fn folded_together<'a>(
         &'a self,
         evaluation: &'a Evaluation,
@@ -88,21 +119,40 @@ impl Engine {
         apart: bool,
     ) -> BoxFuture<'a, Result<Folded, Stop>> {
         let queriers = job.queriers;
-        let slice = |number: usize| Slice::new(u32::try_from(number).ok()?, u32::try_from(queriers.len()).ok()?);
+        let slice = |number: usize| {
+            Slice::new(
+                u32::try_from(number).ok()?,
+                u32::try_from(queriers.len()).ok()?,
+            )
+        };
         let time = self.time_of_series(job, evaluation);
         let asked = queriers.iter().enumerate().filter_map(|(number, address)| {
-            let part = Part::Series { slice: slice(number)?, evaluation, apart };
+            let part = Part::Series {
+                slice: slice(number)?,
+                evaluation,
+                apart,
+            };
             Some((address.clone(), vec![(number, Share { part, time })]))
         });
         let asked = asked.collect();
         Box::pin(async move {
-            let mut all = Folded { folds: Vec::new(), few: false, divisible: true };
+            let mut all = Folded {
+                folds: Vec::new(),
+                few: false,
+                divisible: true,
+            };
             for made in self.asked(job, queriers.len(), asked).await? {
-                let Folded { folds, divisible, .. } = made.folded().ok_or_else(lost)?;
+                let Folded {
+                    folds, divisible, ..
+                } = made.folded().ok_or_else(lost)?;
                 all.folds.extend(folds);
                 all.divisible &= divisible;
             }
-            if apart && !all.divisible { Err(Stop::Whole) } else { Ok(all) }
+            if apart && !all.divisible {
+                Err(Stop::Whole)
+            } else {
+                Ok(all)
+            }
         })
     }
 
@@ -121,33 +171,62 @@ impl Engine {
             engine: self,
             distribution,
             job,
-            visit: distribution.visits.begin(job.tenants, job.lifetime, &runtime),
+            visit: distribution
+                .visits
+                .begin(job.tenants, job.lifetime, &runtime),
             pace: Pace::new(busy, job.lifetime.left() / 2),
             here: Mutex::new(0),
             samples: AtomicU64::new(0),
             held: AtomicU64::new(0),
         };
-        let asked = shares.into_iter().map(|(address, shares)| asking.querier(address, shares));
-        let mut made: Vec<(usize, ShareResult)> = try_join_all(asked).await?.into_iter().flatten().collect();
+        let asked = shares
+            .into_iter()
+            .map(|(address, shares)| asking.querier(address, shares));
+        let mut made: Vec<(usize, ShareResult)> =
+            try_join_all(asked).await?.into_iter().flatten().collect();
         made.sort_by_key(|(number, _)| *number);
         Ok(made.into_iter().map(|(_, made)| made).collect())
     }
 
-    /// Returns the time range that these steps need. It covers their whole buckets, which a querier may have cached.
-    /// `reach_ms` says how far before and after a step samples matter.
-    fn time_of_steps(&self, job: &Job<'_>, (from, to): (i64, i64), reach_ms: (i64, i64)) -> (i64, i64) {
+    /// Returns the time range that these steps need. It covers their whole buckets, which a querier
+    /// may have cached. `reach_ms` says how far before and after a step samples matter.
+    fn time_of_steps(
+        &self,
+        job: &Job<'_>,
+        (from, to): (i64, i64),
+        reach_ms: (i64, i64),
+    ) -> (i64, i64) {
         let step = job.params.step_ms;
         let (bucket, phase) = (bucket_ms(step), job.params.start_ms.rem_euclid(step));
-        let start = |time: i64| (time - phase).div_euclid(bucket).saturating_mul(bucket).saturating_add(phase);
-        let (before, after) = (reach_ms.0.saturating_add(job.query.margins(self).read_ms), reach_ms.1);
-        (start(from).saturating_sub(before), start(to).saturating_add(bucket).saturating_add(after))
+        let start = |time: i64| {
+            (time - phase)
+                .div_euclid(bucket)
+                .saturating_mul(bucket)
+                .saturating_add(phase)
+        };
+        let (before, after) = (
+            reach_ms.0.saturating_add(job.query.margins(self).read_ms),
+            reach_ms.1,
+        );
+        (
+            start(from).saturating_sub(before),
+            start(to).saturating_add(bucket).saturating_add(after),
+        )
     }
 
     /// Returns the time range that an evaluation reads.
     fn time_of_series(&self, job: &Job<'_>, evaluation: &Evaluation) -> (i64, i64) {
         let selections = evaluation.selections();
-        let first = selections.iter().map(|selection| selection.min_ms).min().unwrap_or_default();
-        let last = selections.iter().map(|selection| selection.max_ms).max().unwrap_or_default();
+        let first = selections
+            .iter()
+            .map(|selection| selection.min_ms)
+            .min()
+            .unwrap_or_default();
+        let last = selections
+            .iter()
+            .map(|selection| selection.max_ms)
+            .max()
+            .unwrap_or_default();
         (first.saturating_sub(job.query.margins(self).read_ms), last)
     }
 }
@@ -189,7 +268,11 @@ impl Asking<'_> {
                     Ok(made) => made,
                     Err(Unanswered::Stop(stop)) => return Err(stop),
                     Err(Unanswered::Here(why)) => {
-                        tracing::debug!(querier = other, why, "a share of a query is evaluated where it was asked");
+                        tracing::debug!(
+                            querier = other,
+                            why,
+                            "a share of a query is evaluated where it was asked"
+                        );
                         self.distribution.avoid(other);
                         address = None;
                         self.here(share).await?
@@ -201,7 +284,12 @@ impl Asking<'_> {
             let read = self.samples.fetch_add(samples, Ordering::Relaxed) + samples;
             let limit = self.job.params.limits.samples;
             if read > limit {
-                return Err(bonghwa_timeseries::Error::Limit { what: "samples", reached: read, limit }.into());
+                return Err(bonghwa_timeseries::Error::Limit {
+                    what: "samples",
+                    reached: read,
+                    limit,
+                }
+                .into());
             }
             all.push((at, made));
         }
@@ -209,7 +297,8 @@ impl Asking<'_> {
         Ok(all)
     }
 
-    /// Evaluates a share locally. Shares run one at a time, to stay within the query's memory limit.
+    /// Evaluates a share locally. Shares run one at a time, to stay within the query's memory
+    /// limit.
     async fn here(&self, share: Share<'_>) -> Result<ShareResult, Stop> {
         let mut spent = self.here.lock().await;
         match share.part {
@@ -218,9 +307,15 @@ impl Asking<'_> {
                 *spent = spent.saturating_add(answer.stats.samples);
                 Ok(ShareResult::Answer(answer))
             }
-            Part::Series { slice, evaluation, apart } => {
-                Ok(ShareResult::Folded(self.engine.folded(evaluation, self.job, slice, apart).await?))
-            }
+            Part::Series {
+                slice,
+                evaluation,
+                apart,
+            } => Ok(ShareResult::Folded(
+                self.engine
+                    .folded(evaluation, self.job, slice, apart)
+                    .await?,
+            )),
         }
     }
 
@@ -243,17 +338,28 @@ impl Asking<'_> {
         made
     }
 
-    /// Sends a share to a querier. Dropping the future cancels it there. `held` counts the bytes that this call added
-    /// to the total of all answers.
-    async fn ask(&self, address: &str, share: Share<'_>, held: &mut u64) -> Result<ShareResult, Unanswered> {
+    /// Sends a share to a querier. Dropping the future cancels it there. `held` counts the bytes
+    /// that this call added to the total of all answers.
+    async fn ask(
+        &self,
+        address: &str,
+        share: Share<'_>,
+        held: &mut u64,
+    ) -> Result<ShareResult, Unanswered> {
         let failed = |what: &dyn std::fmt::Display| Unanswered::Here(what.to_string());
         let message = message::write(self.job, self.engine, share);
         if message.encoded_len() > MOST_BYTES {
             return Err(failed(&"it would name too many blocks"));
         }
-        let channel = self.distribution.channels.channel(address).map_err(|error| failed(&error))?;
+        let channel = self
+            .distribution
+            .channels
+            .channel(address)
+            .map_err(|error| failed(&error))?;
         let client = RangeQueriesClient::new(channel);
-        let mut client = client.max_decoding_message_size(MOST_BYTES).max_encoding_message_size(MOST_BYTES);
+        let mut client = client
+            .max_decoding_message_size(MOST_BYTES)
+            .max_encoding_message_size(MOST_BYTES);
         let mut request = Request::new(message);
         *request.metadata_mut() = MetadataMap::from_headers(self.visit.headers());
         let patience = self.distribution.peers.remote.read_timeout;
@@ -276,14 +382,20 @@ impl Asking<'_> {
                 }
                 None => return Err(failed(&"it sent what this build does not know")),
             };
-            reading.push(&part, chunk.whole).map_err(|error| unread(error, reading.bytes()))?;
+            reading
+                .push(&part, chunk.whole)
+                .map_err(|error| unread(error, reading.bytes()))?;
             let more = reading.bytes() - *held;
             *held += more;
             let all = self.held.fetch_add(more, Ordering::Relaxed) + more;
             if all > memory {
                 return Err(too_large(all));
             }
-            self.job.lifetime.memory.hold(more).map_err(|error| Unanswered::Stop(error.into()))?;
+            self.job
+                .lifetime
+                .memory
+                .hold(more)
+                .map_err(|error| Unanswered::Stop(error.into()))?;
         }
         reading.finish().map_err(|error| unread(error, *held))
     }

@@ -1,7 +1,8 @@
 //! Which steps of a range query each querier gets.
 //!
-//! Time is cut into slots of whole results cache buckets, independent of the query's start. Slots are assigned
-//! round-robin. When the query window moves, each slot stays with the querier that has cached it.
+//! Time is cut into slots of whole results cache buckets, independent of the query's start. Slots
+//! are assigned round-robin. When the query window moves, each slot stays with the querier that has
+//! cached it.
 
 use crate::range::results_cache::{Segment, bucket_ms};
 
@@ -20,8 +21,8 @@ pub(super) struct Slots {
 }
 
 impl Slots {
-    /// Computes the slots from the first and last step, the step length, and the extra time that is read. All are in
-    /// milliseconds.
+    /// Computes the slots from the first and last step, the step length, and the extra time that is
+    /// read. All are in milliseconds.
     pub(super) fn new((start, last): (i64, i64), step: i64, overlap: i64, queriers: usize) -> Self {
         let bucket = bucket_ms(step);
         let phase = start.rem_euclid(step);
@@ -30,7 +31,8 @@ impl Slots {
         let buckets = (at(last) - at(start)).max(1);
         let share = buckets.saturating_add(queriers as i64 - 1) / (queriers as i64).max(1);
         let mut length = share.max(1).saturating_mul(bucket);
-        // Blocks of past days span a day or more. Let a single querier read each, unless that is too coarse.
+        // Blocks of past days span a day or more. Let a single querier read each, unless that is
+        // too coarse.
         if length > DAY_MS && DAY_MS % bucket == 0 {
             length -= length % DAY_MS;
         }
@@ -38,10 +40,15 @@ impl Slots {
         if length < least {
             length = ((least - 1) / bucket + 1).saturating_mul(bucket);
         }
-        Slots { length, phase, queriers: queriers.max(1) }
+        Slots {
+            length,
+            phase,
+            queriers: queriers.max(1),
+        }
     }
 
-    /// Cuts the uncached segments at slot boundaries. Returns each segment with the number of its querier.
+    /// Cuts the uncached segments at slot boundaries. Returns each segment with the number of its
+    /// querier.
     pub(super) fn cut(&self, segments: &[Segment], step: i64) -> Vec<(Segment, usize)> {
         let mut cut = Vec::new();
         for segment in segments {
@@ -54,9 +61,15 @@ impl Slots {
             };
             while from <= to {
                 let slot = (from - self.phase).div_euclid(self.length);
-                let end = slot.saturating_add(1).saturating_mul(self.length).saturating_add(self.phase);
+                let end = slot
+                    .saturating_add(1)
+                    .saturating_mul(self.length)
+                    .saturating_add(self.phase);
                 let last = to.min(end - step);
-                cut.push((Segment::Rest(from, last), slot.rem_euclid(self.queriers as i64) as usize));
+                cut.push((
+                    Segment::Rest(from, last),
+                    slot.rem_euclid(self.queriers as i64) as usize,
+                ));
                 from = last + step;
             }
         }
@@ -72,13 +85,21 @@ mod tests {
     const HOUR: i64 = 60 * MINUTE;
 
     /// Returns how many steps each querier gets of a query, and in how many shares.
-    fn shares(start: i64, length: i64, step: i64, overlap: i64, queriers: usize) -> (Vec<i64>, usize) {
+    fn shares(
+        start: i64,
+        length: i64,
+        step: i64,
+        overlap: i64,
+        queriers: usize,
+    ) -> (Vec<i64>, usize) {
         let last = start + length / step * step;
         let slots = Slots::new((start, last), step, overlap, queriers);
         let cut = slots.cut(&[Segment::Rest(start, last)], step);
         let (mut steps, mut next) = (vec![0; queriers], start);
         for (segment, querier) in &cut {
-            let Segment::Rest(from, to) = segment else { panic!("{segment:?}") };
+            let Segment::Rest(from, to) = segment else {
+                panic!("{segment:?}")
+            };
             assert_eq!(*from, next, "steps are missing or doubled");
             assert!(to >= from && (to - start) % step == 0);
             steps[*querier] += (to - from) / step + 1;
@@ -90,15 +111,27 @@ mod tests {
 
     #[test]
     fn queriers_get_about_as_many_steps() {
-        for (hours, step, queriers) in
-            [(24, 60, 2), (24, 60, 3), (24, 15, 3), (12, 30, 5), (168, 300, 3), (720, 3600, 4)]
-        {
+        for (hours, step, queriers) in [
+            (24, 60, 2),
+            (24, 60, 3),
+            (24, 15, 3),
+            (12, 30, 5),
+            (168, 300, 3),
+            (720, 3600, 4),
+        ] {
             for start in [0, 17 * MINUTE, 5 * HOUR + 1, 13 * HOUR] {
-                let (steps, shares) = shares(start, hours * HOUR, step * 1000, 5 * MINUTE, queriers);
+                let (steps, shares) =
+                    shares(start, hours * HOUR, step * 1000, 5 * MINUTE, queriers);
                 let (all, most) = (steps.iter().sum::<i64>(), steps.iter().max().unwrap());
                 let ideal = all / queriers as i64;
-                assert!(*most <= 2 * ideal, "{hours} h by {step} s over {queriers} from {start}: {steps:?}");
-                assert!(shares <= 3 * queriers + 1, "{hours} h by {step} s over {queriers}: {shares} shares");
+                assert!(
+                    *most <= 2 * ideal,
+                    "{hours} h by {step} s over {queriers} from {start}: {steps:?}"
+                );
+                assert!(
+                    shares <= 3 * queriers + 1,
+                    "{hours} h by {step} s over {queriers}: {shares} shares"
+                );
             }
         }
     }
@@ -115,7 +148,8 @@ mod tests {
         let step = MINUTE;
         let owners = |start: i64| {
             let last = start + 24 * HOUR;
-            let cut = Slots::new((start, last), step, 0, 3).cut(&[Segment::Rest(start, last)], step);
+            let cut =
+                Slots::new((start, last), step, 0, 3).cut(&[Segment::Rest(start, last)], step);
             move |time: i64| {
                 cut.iter().find_map(|(segment, querier)| match segment {
                     Segment::Rest(from, to) => (*from..=*to).contains(&time).then_some(*querier),
@@ -126,7 +160,9 @@ mod tests {
         let before = owners(3 * HOUR);
         for moved in [MINUTE, HOUR, 5 * HOUR] {
             let after = owners(3 * HOUR + moved);
-            let kept = (8..27).filter(|hour| before(hour * HOUR) == after(hour * HOUR)).count();
+            let kept = (8..27)
+                .filter(|hour| before(hour * HOUR) == after(hour * HOUR))
+                .count();
             assert_eq!(kept, 19, "moved by {moved}");
         }
     }

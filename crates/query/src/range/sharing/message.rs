@@ -41,28 +41,59 @@ pub(super) struct Share {
 }
 
 /// Encodes a share, with all blocks and tails that may hold its samples.
-pub(super) fn write(job: &Job<'_>, engine: &Engine, ask::Share { part, time }: ask::Share<'_>) -> v1::RangeShare {
-    let (from, to) = (time.0.saturating_mul(NANOS), time.1.saturating_mul(NANOS).saturating_add(NANOS - 1));
+pub(super) fn write(
+    job: &Job<'_>,
+    engine: &Engine,
+    ask::Share { part, time }: ask::Share<'_>,
+) -> v1::RangeShare {
+    let (from, to) = (
+        time.0.saturating_mul(NANOS),
+        time.1.saturating_mul(NANOS).saturating_add(NANOS - 1),
+    );
     let of_tenant = |(source, views): &(Arc<Source>, BTreeMap<Signal, Arc<View>>)| {
         let tenant = source.tenant.as_str().to_owned();
-        let Some(view) = views.get(&job.query.signal()) else { return v1::RangeView { tenant, ..Default::default() } };
-        let in_time = |block: &&TenantBlock| block.rows().min_time <= to && block.rows().max_time >= from;
+        let Some(view) = views.get(&job.query.signal()) else {
+            return v1::RangeView {
+                tenant,
+                ..Default::default()
+            };
+        };
+        let in_time =
+            |block: &&TenantBlock| block.rows().min_time <= to && block.rows().max_time >= from;
         v1::RangeView {
             tenant,
             as_of: view.as_of,
             missing: view.missing.clone(),
-            blocks: view.blocks.iter().filter(in_time).map(write_block).collect(),
+            blocks: view
+                .blocks
+                .iter()
+                .filter(in_time)
+                .map(write_block)
+                .collect(),
             tails: view.tails.iter().map(|tail| write_tail(tail)).collect(),
-            deletes: view.deletes.iter().map(|delete| v1::Delete::clone(delete)).collect(),
+            deletes: view
+                .deletes
+                .iter()
+                .map(|delete| v1::Delete::clone(delete))
+                .collect(),
         }
     };
     let (version, from_ms, to_ms, (slice, slices)) = match part {
         Part::Steps(from, to) => (OF_STEPS, from, to, (0, 0)),
-        Part::Series { slice, .. } => (OF_SERIES, job.params.start_ms, job.params.end_ms, slice.of()),
+        Part::Series { slice, .. } => (
+            OF_SERIES,
+            job.params.start_ms,
+            job.params.end_ms,
+            slice.of(),
+        ),
     };
     let (language, signal) = (job.query.name(), job.query.signal().as_str());
     v1::RangeShare {
-        version: if (language, signal) == IMPLIED { version } else { WITH_LANGUAGE },
+        version: if (language, signal) == IMPLIED {
+            version
+        } else {
+            WITH_LANGUAGE
+        },
         language: language.into(),
         signal: signal.into(),
         query: job.query.text().to_owned(),
@@ -81,39 +112,99 @@ pub(super) fn write(job: &Job<'_>, engine: &Engine, ask::Share { part, time }: a
 }
 
 /// Decodes a share. Fails if this node cannot or must not evaluate it.
-pub(super) fn read(share: v1::RangeShare, tenants: &TenantSet, engine: &Engine) -> Result<Share, QueryError> {
+pub(super) fn read(
+    share: v1::RangeShare,
+    tenants: &TenantSet,
+    engine: &Engine,
+) -> Result<Share, QueryError> {
     if share.version > VERSION {
         let version = share.version;
-        return Err(unreadable(format!("its version is {version}, this build reads up to {VERSION}")));
+        return Err(unreadable(format!(
+            "its version is {version}, this build reads up to {VERSION}"
+        )));
     }
-    let (language, signal) = if share.version < WITH_LANGUAGE { IMPLIED } else { (&*share.language, &*share.signal) };
-    let unknown = || unreadable(format!("this build has no language {language:?} for {signal:?}"));
-    let query = engine.languages.get(language).ok_or_else(unknown)?(&share.query).map_err(unreadable)?;
-    let signal = Some(query.signal()).filter(|own| own.as_str() == signal).ok_or_else(unknown)?;
+    let (language, signal) = if share.version < WITH_LANGUAGE {
+        IMPLIED
+    } else {
+        (&*share.language, &*share.signal)
+    };
+    let unknown = || {
+        unreadable(format!(
+            "this build has no language {language:?} for {signal:?}"
+        ))
+    };
+    let query =
+        engine.languages.get(language).ok_or_else(unknown)?(&share.query).map_err(unreadable)?;
+    let signal = Some(query.signal())
+        .filter(|own| own.as_str() == signal)
+        .ok_or_else(unknown)?;
     if share.metrics_options != query.settings(engine) {
-        return Err(unreadable("its configuration has other metrics.* than this querier's"));
+        return Err(unreadable(
+            "its configuration has other metrics.* than this querier's",
+        ));
     }
     // The query may read only the tenants for which the calling querier admitted it.
-    if !share.views.iter().map(|view| view.tenant.as_str()).eq(tenants.iter().map(TenantId::as_str)) {
-        return Err(unreadable(format!("it is not of the query's tenants, {tenants}")));
+    if !share
+        .views
+        .iter()
+        .map(|view| view.tenant.as_str())
+        .eq(tenants.iter().map(TenantId::as_str))
+    {
+        return Err(unreadable(format!(
+            "it is not of the query's tenants, {tenants}"
+        )));
     }
-    let v1::RangeShare { from_ms, to_ms, step_ms, lookback_ms, subquery_step_ms, count_steps, .. } = share;
+    let v1::RangeShare {
+        from_ms,
+        to_ms,
+        step_ms,
+        lookback_ms,
+        subquery_step_ms,
+        count_steps,
+        ..
+    } = share;
     let range_query = step_ms > 0;
     let params = Params::range(from_ms, to_ms, step_ms);
-    let params = Params { lookback_ms, subquery_step_ms, count_steps, range_query, ..params };
+    let params = Params {
+        lookback_ms,
+        subquery_step_ms,
+        count_steps,
+        range_query,
+        ..params
+    };
     let slice = match share.slices {
         0 => None,
-        count => Some(Slice::new(share.slice, count).ok_or_else(|| unreadable("there are not so many slices"))?),
+        count => Some(
+            Slice::new(share.slice, count)
+                .ok_or_else(|| unreadable("there are not so many slices"))?,
+        ),
     };
-    let caching = if share.caching { Caching::Allowed } else { Caching::Off };
-    let views =
-        share.views.into_iter().zip(tenants.iter()).map(|(view, tenant)| read_view(view, signal, tenant, engine));
-    Ok(Share { tenants: tenants.clone(), query, params, caching, views: views.collect::<Result<_, _>>()?, slice })
+    let caching = if share.caching {
+        Caching::Allowed
+    } else {
+        Caching::Off
+    };
+    let views = share
+        .views
+        .into_iter()
+        .zip(tenants.iter())
+        .map(|(view, tenant)| read_view(view, signal, tenant, engine));
+    Ok(Share {
+        tenants: tenants.clone(),
+        query,
+        params,
+        caching,
+        views: views.collect::<Result<_, _>>()?,
+        slice,
+    })
 }
 
-/// Returns the error for a share that this node cannot decode. The calling querier then evaluates it.
+/// Returns the error for a share that this node cannot decode. The calling querier then evaluates
+/// it.
 fn unreadable(what: impl fmt::Display) -> QueryError {
-    QueryError::Unavailable(format!("another querier sent a part of a query that cannot be evaluated here: {what}"))
+    QueryError::Unavailable(format!(
+        "another querier sent a part of a query that cannot be evaluated here: {what}"
+    ))
 }
 
 fn write_block(block: &TenantBlock) -> v1::RangeBlock {
@@ -131,7 +222,13 @@ fn write_block(block: &TenantBlock) -> v1::RangeBlock {
 }
 
 fn write_tail(tail: &Tail) -> v1::RangeTail {
-    let Tail { partition, watermark, through, rows, .. } = tail;
+    let Tail {
+        partition,
+        watermark,
+        through,
+        rows,
+        ..
+    } = tail;
     v1::RangeTail {
         partition: partition.clone(),
         watermark: *watermark,
@@ -154,16 +251,37 @@ fn read_view(
     let blocks = view.blocks.into_iter().filter_map(|block| {
         // Blocks never change: this node's copy of the catalog may know which services are in it.
         let known = catalog.block(&block.path).and_then(|known| {
-            let slot = known.tenants.iter().position(|rows| rows.tenant == tenant.as_str())?;
+            let slot = known
+                .tenants
+                .iter()
+                .position(|rows| rows.tenant == tenant.as_str())?;
             TenantBlock::new(known.clone(), slot)
         });
         known.or_else(|| TenantBlock::new(Arc::new(read_block(block, tenant)), 0))
     });
     let tails = view.tails.into_iter().map(|tail| {
-        let v1::RangeTail { partition, watermark, through, items, min_time, max_time } = tail;
+        let v1::RangeTail {
+            partition,
+            watermark,
+            through,
+            items,
+            min_time,
+            max_time,
+        } = tail;
         let leader = engine.directory.leader_of(&partition)?;
-        let rows = v1::TenantRows { items, min_time, max_time, ..rows_of(tenant) };
-        Ok(Arc::new(Tail { partition, watermark, through, rows, leader }))
+        let rows = v1::TenantRows {
+            items,
+            min_time,
+            max_time,
+            ..rows_of(tenant)
+        };
+        Ok(Arc::new(Tail {
+            partition,
+            watermark,
+            through,
+            rows,
+            leader,
+        }))
     });
     let view = View {
         signal,
@@ -173,17 +291,45 @@ fn read_view(
         missing: view.missing,
         as_of: view.as_of,
     };
-    Ok((engine.source(tenant), BTreeMap::from([(signal, Arc::new(view))])))
+    Ok((
+        engine.source(tenant),
+        BTreeMap::from([(signal, Arc::new(view))]),
+    ))
 }
 
 /// The block itself records which row groups belong to the tenant.
 fn read_block(block: v1::RangeBlock, tenant: &TenantId) -> v1::Block {
-    let v1::RangeBlock { path, bytes, rows, items, min_time, max_time, deletes_through, written } = block;
-    let rows = v1::TenantRows { rows, items, min_time, max_time, ..rows_of(tenant) };
-    v1::Block { path, bytes, deletes_through, written, tenants: vec![rows], ..Default::default() }
+    let v1::RangeBlock {
+        path,
+        bytes,
+        rows,
+        items,
+        min_time,
+        max_time,
+        deletes_through,
+        written,
+    } = block;
+    let rows = v1::TenantRows {
+        rows,
+        items,
+        min_time,
+        max_time,
+        ..rows_of(tenant)
+    };
+    v1::Block {
+        path,
+        bytes,
+        deletes_through,
+        written,
+        tenants: vec![rows],
+        ..Default::default()
+    }
 }
 
 /// Describes a tenant's rows without ruling out any service.
 fn rows_of(tenant: &TenantId) -> v1::TenantRows {
-    v1::TenantRows { tenant: tenant.as_str().to_owned(), ..Default::default() }
+    v1::TenantRows {
+        tenant: tenant.as_str().to_owned(),
+        ..Default::default()
+    }
 }

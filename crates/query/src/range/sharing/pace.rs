@@ -20,7 +20,12 @@ pub(super) struct Pace {
 impl Pace {
     /// Tracks `count` queriers, and waits at most `most` for each.
     pub(super) fn new(count: usize, most: Duration) -> Self {
-        Pace { began: seam::now(), count, most, ready: watch::Sender::new(0) }
+        Pace {
+            began: seam::now(),
+            count,
+            most,
+            ready: watch::Sender::new(0),
+        }
     }
 
     /// Records that a querier has finished.
@@ -33,7 +38,10 @@ impl Pace {
         let mut ready = self.ready.subscribe();
         let half = self.count.div_ceil(2);
         let left = || self.most.saturating_sub(self.began.elapsed());
-        let known = matches!(seam::timeout(left(), ready.wait_for(|ready| *ready >= half)).await, Ok(Ok(_)));
+        let known = matches!(
+            seam::timeout(left(), ready.wait_for(|ready| *ready >= half)).await,
+            Ok(Ok(_))
+        );
         if known {
             seam::sleep((self.began.elapsed() * TIMES + MOMENT).min(left())).await;
         }

@@ -12,22 +12,37 @@ pub(super) enum ShareResult {
 
 impl ShareResult {
     pub(super) fn as_answer(&self) -> Option<&Answer> {
-        if let ShareResult::Answer(answer) = self { Some(answer) } else { None }
+        if let ShareResult::Answer(answer) = self {
+            Some(answer)
+        } else {
+            None
+        }
     }
 
     pub(super) fn answer(self) -> Option<Answer> {
-        if let ShareResult::Answer(answer) = self { Some(answer) } else { None }
+        if let ShareResult::Answer(answer) = self {
+            Some(answer)
+        } else {
+            None
+        }
     }
 
     pub(super) fn folded(self) -> Option<Folded> {
-        if let ShareResult::Folded(folded) = self { Some(folded) } else { None }
+        if let ShareResult::Folded(folded) = self {
+            Some(folded)
+        } else {
+            None
+        }
     }
 }
 
 /// Decodes a share's result while it arrives from another querier.
 pub(super) enum Reading {
     Answer(Decoder),
-    Folded { decoder: FoldDecoder, divisible: bool },
+    Folded {
+        decoder: FoldDecoder,
+        divisible: bool,
+    },
 }
 
 impl Reading {
@@ -35,9 +50,10 @@ impl Reading {
     pub(super) fn new(part: Part<'_>, step_ms: i64, most_bytes: u64) -> Self {
         match part {
             Part::Steps(from, to) => Reading::Answer(Decoder::new((from, to), step_ms, most_bytes)),
-            Part::Series { evaluation, .. } => {
-                Reading::Folded { decoder: evaluation.decoder(most_bytes), divisible: true }
-            }
+            Part::Series { evaluation, .. } => Reading::Folded {
+                decoder: evaluation.decoder(most_bytes),
+                divisible: true,
+            },
         }
     }
 
@@ -63,9 +79,11 @@ impl Reading {
     pub(super) fn finish(self) -> Result<ShareResult, DecodeError> {
         Ok(match self {
             Reading::Answer(decoder) => ShareResult::Answer(decoder.finish()?),
-            Reading::Folded { decoder, divisible } => {
-                ShareResult::Folded(Folded { folds: decoder.finish()?, few: false, divisible })
-            }
+            Reading::Folded { decoder, divisible } => ShareResult::Folded(Folded {
+                folds: decoder.finish()?,
+                few: false,
+                divisible,
+            }),
         })
     }
 }

@@ -27,12 +27,23 @@ pub(super) enum Unanswered {
 /// Encodes an error for the calling querier.
 pub(super) fn write(stop: Stop) -> v1::RangeError {
     use v1::RangeErrorKind as Kind;
-    let error = |kind: Kind, text: String| v1::RangeError { kind: kind.into(), text, ..Default::default() };
+    let error = |kind: Kind, text: String| v1::RangeError {
+        kind: kind.into(),
+        text,
+        ..Default::default()
+    };
     match stop {
         Stop::Whole => error(Kind::Whole, String::new()),
-        Stop::Failed(QueryError::Limit { what, reached, limit, .. }) => {
-            v1::RangeError { reached, limit, ..error(Kind::Limit, what.to_owned()) }
-        }
+        Stop::Failed(QueryError::Limit {
+            what,
+            reached,
+            limit,
+            ..
+        }) => v1::RangeError {
+            reached,
+            limit,
+            ..error(Kind::Limit, what.to_owned())
+        },
         Stop::Failed(QueryError::Execution(text)) => error(Kind::Execution, text),
         Stop::Failed(QueryError::Moved(text)) => error(Kind::Moved, text),
         Stop::Failed(other) => error(Kind::Failed, other.to_string()),
@@ -55,7 +66,12 @@ pub(super) fn read(error: v1::RangeError, limits: Limits, memory_bytes: u64) -> 
         Kind::Limit => match LIMITS.iter().find(|(what, _)| *what == error.text) {
             Some((what, key)) if own(what) == error.limit => {
                 let v1::RangeError { reached, limit, .. } = error;
-                Unanswered::Stop(Stop::Failed(QueryError::Limit { what, reached, limit, key }))
+                Unanswered::Stop(Stop::Failed(QueryError::Limit {
+                    what,
+                    reached,
+                    limit,
+                    key,
+                }))
             }
             _ => Unanswered::Here(format!("it may have {} {}", error.limit, error.text)),
         },
@@ -65,18 +81,32 @@ pub(super) fn read(error: v1::RangeError, limits: Limits, memory_bytes: u64) -> 
 
 /// Returns the error for partial answers that together exceed the query's memory limit.
 pub(super) fn too_large(reached: u64, memory_bytes: u64) -> QueryError {
-    QueryError::Limit { what: BYTES, reached, limit: memory_bytes, key: "query.memory_bytes" }
+    QueryError::Limit {
+        what: BYTES,
+        reached,
+        limit: memory_bytes,
+        key: "query.memory_bytes",
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const OWN: Limits = Limits { samples: 1000, series: 100, points: 10 };
+    const OWN: Limits = Limits {
+        samples: 1000,
+        series: 100,
+        points: 10,
+    };
 
     #[test]
     fn what_is_the_querys_own_fault_stays_so() {
-        let limit = |what, limit, key| QueryError::Limit { what, reached: limit + 1, limit, key };
+        let limit = |what, limit, key| QueryError::Limit {
+            what,
+            reached: limit + 1,
+            limit,
+            key,
+        };
         for error in [
             limit("series", 100, "query.max_series"),
             limit("samples", 1000, "query.max_samples"),
@@ -86,15 +116,26 @@ mod tests {
             QueryError::Moved("the watermark is behind".into()),
         ] {
             let told = read(write(Stop::Failed(error.clone())), OWN, 5000);
-            assert!(matches!(&told, Unanswered::Stop(Stop::Failed(read)) if *read == error), "{error:?}: {told:?}");
+            assert!(
+                matches!(&told, Unanswered::Stop(Stop::Failed(read)) if *read == error),
+                "{error:?}: {told:?}"
+            );
         }
-        assert!(matches!(read(write(Stop::Whole), OWN, 5000), Unanswered::Stop(Stop::Whole)));
+        assert!(matches!(
+            read(write(Stop::Whole), OWN, 5000),
+            Unanswered::Stop(Stop::Whole)
+        ));
     }
 
     #[test]
     fn what_is_anothers_is_evaluated_here() {
         for error in [
-            QueryError::Limit { what: "series", reached: 51, limit: 50, key: "query.max_series" },
+            QueryError::Limit {
+                what: "series",
+                reached: 51,
+                limit: 50,
+                key: "query.max_series",
+            },
             QueryError::Unavailable("the object store cannot be reached".into()),
             QueryError::Internal("a fault".into()),
             QueryError::Canceled,
@@ -102,9 +143,17 @@ mod tests {
             let told = read(write(Stop::Failed(error.clone())), OWN, 5000);
             assert!(matches!(told, Unanswered::Here(_)), "{error:?}: {told:?}");
         }
-        let unknown = v1::RangeError { kind: 77, ..Default::default() };
+        let unknown = v1::RangeError {
+            kind: 77,
+            ..Default::default()
+        };
         assert!(matches!(read(unknown, OWN, 5000), Unanswered::Here(_)));
-        let foreign = v1::RangeError { kind: 2, text: "patience".into(), reached: 2, limit: 5000 };
+        let foreign = v1::RangeError {
+            kind: 2,
+            text: "patience".into(),
+            reached: 2,
+            limit: 5000,
+        };
         assert!(matches!(read(foreign, OWN, 5000), Unanswered::Here(_)));
     }
 }

@@ -1,12 +1,12 @@
-//! Inserts casts where numeric functions and conditions use text attributes, which DataFusion would refuse to plan.
-//! Values that do not convert become NULL, as in [`super::mixed_types`].
+//! Inserts casts where numeric functions and conditions use text attributes, which DataFusion would
+//! refuse to plan. Values that do not convert become NULL, as in [`super::mixed_types`].
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    self, BinaryOperator, CastKind, DataType, ExactNumberInfo, Expr, Function, FunctionArg, FunctionArgExpr,
-    FunctionArguments, Select, UnaryOperator, VisitMut, VisitorMut,
+    self, BinaryOperator, CastKind, DataType, ExactNumberInfo, Expr, Function, FunctionArg,
+    FunctionArgExpr, FunctionArguments, Select, UnaryOperator, VisitMut, VisitorMut,
 };
 
 use crate::sql::mentions;
@@ -34,29 +34,51 @@ impl VisitorMut for Cast<'_> {
                 function.filter.as_deref_mut().into_iter().for_each(truth);
                 match function.name.to_string().to_lowercase().as_str() {
                     "bool_and" | "bool_or" => arguments(function).for_each(truth),
-                    name if OF_NUMBERS.split(' ').any(|known| known == name) => arguments(function).for_each(number),
+                    name if OF_NUMBERS.split(' ').any(|known| known == name) => {
+                        arguments(function).for_each(number)
+                    }
                     _ => {}
                 }
             }
-            Expr::UnaryOp { op: UnaryOperator::Minus, expr } | Expr::Ceil { expr, .. } | Expr::Floor { expr, .. } => {
-                number(expr)
+            Expr::UnaryOp {
+                op: UnaryOperator::Minus,
+                expr,
             }
-            Expr::UnaryOp { op: UnaryOperator::Not, expr } => truth(expr),
-            Expr::IsTrue(expr) | Expr::IsFalse(expr) | Expr::IsNotTrue(expr) | Expr::IsNotFalse(expr) => truth(expr),
-            Expr::BinaryOp { left, op: BinaryOperator::And | BinaryOperator::Or, right } => {
+            | Expr::Ceil { expr, .. }
+            | Expr::Floor { expr, .. } => number(expr),
+            Expr::UnaryOp {
+                op: UnaryOperator::Not,
+                expr,
+            } => truth(expr),
+            Expr::IsTrue(expr)
+            | Expr::IsFalse(expr)
+            | Expr::IsNotTrue(expr)
+            | Expr::IsNotFalse(expr) => truth(expr),
+            Expr::BinaryOp {
+                left,
+                op: BinaryOperator::And | BinaryOperator::Or,
+                right,
+            } => {
                 truth(left);
                 truth(right);
             }
-            Expr::Case { operand: None, conditions, .. } => {
-                conditions.iter_mut().for_each(|when| truth(&mut when.condition))
-            }
+            Expr::Case {
+                operand: None,
+                conditions,
+                ..
+            } => conditions
+                .iter_mut()
+                .for_each(|when| truth(&mut when.condition)),
             _ => {}
         }
         ControlFlow::Continue(())
     }
 
     fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
-        select.selection.iter_mut().for_each(|condition| self.convert(condition, DataType::Boolean));
+        select
+            .selection
+            .iter_mut()
+            .for_each(|condition| self.convert(condition, DataType::Boolean));
         ControlFlow::Continue(())
     }
 }
@@ -89,5 +111,10 @@ fn arguments(function: &mut Function) -> impl Iterator<Item = &mut Expr> {
         FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr),
         _ => None,
     });
-    listed.chain(function.within_group.iter_mut().map(|order| &mut order.expr))
+    listed.chain(
+        function
+            .within_group
+            .iter_mut()
+            .map(|order| &mut order.expr),
+    )
 }

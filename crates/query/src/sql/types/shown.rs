@@ -11,7 +11,8 @@ use datafusion::arrow::compute::cast;
 use datafusion::common::Result;
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::logical_expr::{
-    ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
+    ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
+    Volatility,
 };
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::StreamExt;
@@ -47,17 +48,25 @@ impl Mixed {
     }
 
     /// Decodes the columns of an answer.
-    pub(crate) fn answer(self, rows: SendableRecordBatchStream, variants: &Variants) -> SendableRecordBatchStream {
+    pub(crate) fn answer(
+        self,
+        rows: SendableRecordBatchStream,
+        variants: &Variants,
+    ) -> SendableRecordBatchStream {
         let mut fields = rows.schema().fields().to_vec();
         let is_mixed = |field: &FieldRef| {
-            field.data_type().is_string() && variants.has(field.name()) && !field.metadata().contains_key(EXTENSION)
+            field.data_type().is_string()
+                && variants.has(field.name())
+                && !field.metadata().contains_key(EXTENSION)
         };
         let mixed = Vec::from_iter((0..fields.len()).filter(|at| is_mixed(&fields[*at])));
         if mixed.is_empty() {
             return rows;
         }
         for at in mixed.iter().filter(|_| self == Mixed::AsJson) {
-            Arc::make_mut(&mut fields[*at]).metadata_mut().insert(EXTENSION.into(), "arrow.json".into());
+            Arc::make_mut(&mut fields[*at])
+                .metadata_mut()
+                .insert(EXTENSION.into(), "arrow.json".into());
         }
         let schema = Arc::new(Schema::new(fields));
         let decode = {
@@ -103,6 +112,10 @@ impl ScalarUDFImpl for AsText {
 
     fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let values = call.args[0].to_array(call.number_rows)?;
-        Ok(ColumnarValue::Array(if values.data_type().is_string() { Mixed::AsText.column(&values)? } else { values }))
+        Ok(ColumnarValue::Array(if values.data_type().is_string() {
+            Mixed::AsText.column(&values)?
+        } else {
+            values
+        }))
     }
 }

@@ -25,7 +25,9 @@ pub(super) fn add_meta(labels: &mut OwnedLabels, role: &str, meta: &Meta) {
 
 /// Replaces characters that are invalid in a label name with `_`.
 pub(super) fn sanitized(name: &str) -> String {
-    name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect()
+    name.chars()
+        .map(|c| if c.is_ascii_alphanumeric() { c } else { '_' })
+        .collect()
 }
 
 /// Adds the labels for a node that a pod runs on.
@@ -37,31 +39,62 @@ pub(super) fn add_node(labels: &mut OwnedLabels, node: &Node) {
 pub(super) fn add_pod(labels: &mut OwnedLabels, pod: &Pod) {
     let (meta, status) = (&pod.metadata, &pod.status);
     add_meta(labels, "pod", meta);
-    let ready = status.conditions.iter().find(|condition| condition.kind == "Ready");
-    set(labels, "pod_ready", ready.map_or_else(|| "unknown".into(), |condition| condition.status.to_lowercase()));
+    let ready = status
+        .conditions
+        .iter()
+        .find(|condition| condition.kind == "Ready");
+    set(
+        labels,
+        "pod_ready",
+        ready.map_or_else(
+            || "unknown".into(),
+            |condition| condition.status.to_lowercase(),
+        ),
+    );
     set(labels, "pod_ip", status.pod_ip.clone());
     set(labels, "pod_phase", status.phase.clone());
     set(labels, "pod_node_name", pod.spec.node_name.clone());
     set(labels, "pod_host_ip", status.host_ip.clone());
     set(labels, "pod_uid", meta.uid.clone());
-    if let Some(owner) = meta.owner_references.iter().flatten().find(|owner| owner.controller) {
+    if let Some(owner) = meta
+        .owner_references
+        .iter()
+        .flatten()
+        .find(|owner| owner.controller)
+    {
         set(labels, "pod_controller_kind", owner.kind.clone());
         set(labels, "pod_controller_name", owner.name.clone());
     }
 }
 
 /// Adds the labels for a container and one of its ports.
-pub(super) fn add_container(labels: &mut OwnedLabels, container: &Container, port: Option<&ContainerPort>) {
+pub(super) fn add_container(
+    labels: &mut OwnedLabels,
+    container: &Container,
+    port: Option<&ContainerPort>,
+) {
     set(labels, "pod_container_name", container.name.clone());
     set(labels, "pod_container_image", container.image.clone());
     if let Some(port) = port {
         set(labels, "pod_container_port_name", port.name.clone());
-        set(labels, "pod_container_port_number", port.container_port.to_string());
-        set(labels, "pod_container_port_protocol", port.protocol.0.clone());
+        set(
+            labels,
+            "pod_container_port_number",
+            port.container_port.to_string(),
+        );
+        set(
+            labels,
+            "pod_container_port_protocol",
+            port.protocol.0.clone(),
+        );
     }
 }
 
 /// Formats `HOST:PORT`, with brackets around an IPv6 address.
 pub(super) fn address(host: &str, port: impl std::fmt::Display) -> String {
-    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+    if host.contains(':') {
+        format!("[{host}]:{port}")
+    } else {
+        format!("{host}:{port}")
+    }
 }

@@ -68,17 +68,30 @@ pub(super) async fn run(job: String, options: KubernetesDiscovery, found: Arc<Fo
     };
     let cluster = Cluster::default();
     let changed = Arc::new(Notify::new());
-    let start = Start { job: &job, options: &options, api: &api, changed: &changed };
+    let start = Start {
+        job: &job,
+        options: &options,
+        api: &api,
+        changed: &changed,
+    };
     let mut tasks = Vec::new();
     for kind in kinds(options.role) {
         match kind {
             Role::Node if options.role != Role::Node && !options.attach_node => {}
             Role::Node => tasks.extend(start.watch(Role::Node, &cluster.nodes, &[None])),
             Role::Pod => tasks.extend(start.watch(Role::Pod, &cluster.pods, &api.namespaces)),
-            Role::Service => tasks.extend(start.watch(Role::Service, &cluster.services, &api.namespaces)),
-            Role::Endpoints => tasks.extend(start.watch(Role::Endpoints, &cluster.endpoints, &api.namespaces)),
-            Role::EndpointSlice => tasks.extend(start.watch(Role::EndpointSlice, &cluster.slices, &api.namespaces)),
-            Role::Ingress => tasks.extend(start.watch(Role::Ingress, &cluster.ingresses, &api.namespaces)),
+            Role::Service => {
+                tasks.extend(start.watch(Role::Service, &cluster.services, &api.namespaces))
+            }
+            Role::Endpoints => {
+                tasks.extend(start.watch(Role::Endpoints, &cluster.endpoints, &api.namespaces))
+            }
+            Role::EndpointSlice => {
+                tasks.extend(start.watch(Role::EndpointSlice, &cluster.slices, &api.namespaces))
+            }
+            Role::Ingress => {
+                tasks.extend(start.watch(Role::Ingress, &cluster.ingresses, &api.namespaces))
+            }
         }
     }
     loop {
@@ -100,21 +113,37 @@ struct Start<'a> {
 
 impl Start<'_> {
     /// Watches a kind of objects in these namespaces.
-    fn watch<T: Object>(&self, kind: Role, copies: &Arc<Copies<T>>, namespaces: &[Option<String>]) -> Vec<seam::Task> {
-        let selector = self.options.selectors.iter().find(|selector| selector.role == kind);
+    fn watch<T: Object>(
+        &self,
+        kind: Role,
+        copies: &Arc<Copies<T>>,
+        namespaces: &[Option<String>],
+    ) -> Vec<seam::Task> {
+        let selector = self
+            .options
+            .selectors
+            .iter()
+            .find(|selector| selector.role == kind);
         let watch = |namespace: &Option<String>| Watch {
             job: self.job.to_owned(),
             client: self.api.client.clone(),
             server: self.api.server.clone(),
             namespace: namespace.clone(),
-            label_selector: selector.map(|selector| selector.label.clone()).unwrap_or_default(),
-            field_selector: selector.map(|selector| selector.field.clone()).unwrap_or_default(),
+            label_selector: selector
+                .map(|selector| selector.label.clone())
+                .unwrap_or_default(),
+            field_selector: selector
+                .map(|selector| selector.field.clone())
+                .unwrap_or_default(),
             copies: copies.clone(),
             place: copies.place(),
             changed: self.changed.clone(),
             kind: PhantomData,
         };
-        namespaces.iter().map(|namespace| seam::spawn(watch(namespace).run())).collect()
+        namespaces
+            .iter()
+            .map(|namespace| seam::spawn(watch(namespace).run()))
+            .collect()
     }
 }
 
@@ -133,14 +162,24 @@ impl Cluster {
             all.values().filter_map(|object| group(object)).collect()
         }
         let (nodes, pods, services) = (self.nodes.all(), self.pods.all(), self.services.all());
-        let others = Others { services: &services, pods: &pods, nodes: &nodes };
+        let others = Others {
+            services: &services,
+            pods: &pods,
+            nodes: &nodes,
+        };
         match role {
             Role::Node => each(&nodes, groups::node),
             Role::Pod => each(&pods, |pod| groups::pod(pod, &nodes)),
             Role::Service => each(&services, |service| Some(groups::service(service))),
-            Role::Endpoints => each(&self.endpoints.all(), |endpoints| Some(groups::endpoints(endpoints, &others))),
-            Role::EndpointSlice => each(&self.slices.all(), |slice| Some(groups::slice(slice, &others))),
-            Role::Ingress => each(&self.ingresses.all(), |ingress| Some(groups::ingress(ingress))),
+            Role::Endpoints => each(&self.endpoints.all(), |endpoints| {
+                Some(groups::endpoints(endpoints, &others))
+            }),
+            Role::EndpointSlice => each(&self.slices.all(), |slice| {
+                Some(groups::slice(slice, &others))
+            }),
+            Role::Ingress => each(&self.ingresses.all(), |ingress| {
+                Some(groups::ingress(ingress))
+            }),
         }
     }
 }
@@ -148,7 +187,10 @@ impl Cluster {
 /// Finds the API: the one that is configured, or that of the cluster which this process runs in.
 async fn api(options: &KubernetesDiscovery) -> Result<Api, String> {
     let (server, http) = match &options.api_server {
-        Some(server) => (server.trim_end_matches('/').to_owned(), options.http.clone()),
+        Some(server) => (
+            server.trim_end_matches('/').to_owned(),
+            options.http.clone(),
+        ),
         None => inside()?,
     };
     let mut namespaces = options.namespaces.clone();
@@ -160,8 +202,16 @@ async fn api(options: &KubernetesDiscovery) -> Result<Api, String> {
     }
     namespaces.sort();
     namespaces.dedup();
-    let namespaces = if namespaces.is_empty() { vec![None] } else { namespaces.into_iter().map(Some).collect() };
-    Ok(Api { server, client: Arc::new(Client::new(http)), namespaces })
+    let namespaces = if namespaces.is_empty() {
+        vec![None]
+    } else {
+        namespaces.into_iter().map(Some).collect()
+    };
+    Ok(Api {
+        server,
+        client: Arc::new(Client::new(http)),
+        namespaces,
+    })
 }
 
 /// Returns the API of the cluster that this process is a pod of.
@@ -171,13 +221,19 @@ fn inside() -> Result<(String, HttpOptions), String> {
             format!("api_server is not given, and {name} is not set, as it would be in a pod: name the API server")
         })
     };
-    let (host, port) = (variable("KUBERNETES_SERVICE_HOST")?, variable("KUBERNETES_SERVICE_PORT")?);
+    let (host, port) = (
+        variable("KUBERNETES_SERVICE_HOST")?,
+        variable("KUBERNETES_SERVICE_PORT")?,
+    );
     let http = HttpOptions {
         authorization: Some(Authorization {
             credentials_file: Some(format!("{ACCOUNT}/token").into()),
             ..Default::default()
         }),
-        tls_config: TlsOptions { ca_file: Some(format!("{ACCOUNT}/ca.crt").into()), ..Default::default() },
+        tls_config: TlsOptions {
+            ca_file: Some(format!("{ACCOUNT}/ca.crt").into()),
+            ..Default::default()
+        },
         ..Default::default()
     };
     Ok((format!("https://{}", labels::address(&host, port)), http))

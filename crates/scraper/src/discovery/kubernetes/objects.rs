@@ -110,7 +110,9 @@ impl Default for Protocol {
 }
 
 /// An object that is kept by its namespace and name.
-pub(super) trait Object: Clone + PartialEq + Send + Sync + serde::de::DeserializeOwned + 'static {
+pub(super) trait Object:
+    Clone + PartialEq + Send + Sync + serde::de::DeserializeOwned + 'static
+{
     /// The API path for this kind of object, in two parts. The namespace goes between them.
     const PATH: (&'static str, &'static str);
 

@@ -1,4 +1,5 @@
-//! Caches one kind of Kubernetes object. It lists the objects, and then watches for changes until a new list is needed.
+//! Caches one kind of Kubernetes object. It lists the objects, and then watches for changes until a
+//! new list is needed.
 
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
@@ -35,7 +36,9 @@ pub(super) struct Copies<T> {
 
 impl<T> Default for Copies<T> {
     fn default() -> Self {
-        Copies { places: Mutex::default() }
+        Copies {
+            places: Mutex::default(),
+        }
     }
 }
 
@@ -53,7 +56,13 @@ impl<T: Object> Copies<T> {
     }
 
     pub fn all(&self) -> ByName<T> {
-        self.places.lock().iter().flatten().flatten().map(|(key, object)| (key.clone(), object.clone())).collect()
+        self.places
+            .lock()
+            .iter()
+            .flatten()
+            .flatten()
+            .map(|(key, object)| (key.clone(), object.clone()))
+            .collect()
     }
 
     fn replace(&self, place: usize, objects: ByName<T>) {
@@ -137,8 +146,16 @@ impl<T: Object> Watch<T> {
         loop {
             let begun = seam::now();
             let Err(error) = self.list_and_watch().await;
-            super::failed(&self.job, "kubernetes", &format!("{}{}: {error}", self.server, self.path()));
-            pause = if begun.elapsed() > WATCH { RETRY.0 } else { pause };
+            super::failed(
+                &self.job,
+                "kubernetes",
+                &format!("{}{}: {error}", self.server, self.path()),
+            );
+            pause = if begun.elapsed() > WATCH {
+                RETRY.0
+            } else {
+                pause
+            };
             seam::sleep(seam::jitter(pause)).await;
             pause = (pause * 2).min(RETRY.1);
         }
@@ -151,7 +168,9 @@ impl<T: Object> Watch<T> {
             loop {
                 let begun = seam::now();
                 // `None` means that the version is too old for the server.
-                let Some(newer) = self.watch(version).await? else { break };
+                let Some(newer) = self.watch(version).await? else {
+                    break;
+                };
                 version = newer;
                 if begun.elapsed() < RETRY.0 {
                     seam::sleep(RETRY.0).await;
@@ -170,12 +189,20 @@ impl<T: Object> Watch<T> {
 
     fn url(&self, more: &[(&str, &str)]) -> String {
         let mut query = Serializer::new(String::new());
-        for (name, value) in [("labelSelector", &self.label_selector), ("fieldSelector", &self.field_selector)] {
+        for (name, value) in [
+            ("labelSelector", &self.label_selector),
+            ("fieldSelector", &self.field_selector),
+        ] {
             if !value.is_empty() {
                 query.append_pair(name, value);
             }
         }
-        format!("{}{}?{}", self.server, self.path(), query.extend_pairs(more).finish())
+        format!(
+            "{}{}?{}",
+            self.server,
+            self.path(),
+            query.extend_pairs(more).finish()
+        )
     }
 
     /// Reads the list, and returns its resource version.
@@ -190,7 +217,11 @@ impl<T: Object> Watch<T> {
             }
             let page = seam::timeout(PATIENCE, self.page(&self.url(&query))).await;
             let page = page.map_err(|_| format!("no list within {PATIENCE:?}"))??;
-            objects.extend(page.items.into_iter().map(|object| (key(&object), Arc::new(object))));
+            objects.extend(
+                page.items
+                    .into_iter()
+                    .map(|object| (key(&object), Arc::new(object))),
+            );
             next = page.metadata.next;
             if next.is_empty() {
                 self.copies.replace(self.place, objects);
@@ -207,7 +238,10 @@ impl<T: Object> Watch<T> {
     }
 
     async fn ask(&self, url: &str) -> Result<reqwest::Response, String> {
-        let answer = self.client.get(url, &[("accept", "application/json")]).await?;
+        let answer = self
+            .client
+            .get(url, &[("accept", "application/json")])
+            .await?;
         let status = answer.status();
         if status == http::StatusCode::OK {
             return Ok(answer);
@@ -217,8 +251,8 @@ impl<T: Object> Watch<T> {
         Err(format!("it answers {status}: {}", said.message))
     }
 
-    /// Follows changes from a version until the server ends the watch. Returns the last version, or `None` if a new
-    /// list is needed.
+    /// Follows changes from a version until the server ends the watch. Returns the last version, or
+    /// `None` if a new list is needed.
     async fn watch(&self, version: String) -> Result<Option<String>, String> {
         let seconds = WATCH.as_secs().to_string();
         let url = self.url(&[
@@ -227,7 +261,11 @@ impl<T: Object> Watch<T> {
             ("timeoutSeconds", &seconds),
             ("resourceVersion", &version),
         ]);
-        let answer = seam::timeout(PATIENCE, self.client.get(&url, &[("accept", "application/json")])).await;
+        let answer = seam::timeout(
+            PATIENCE,
+            self.client.get(&url, &[("accept", "application/json")]),
+        )
+        .await;
         let mut answer = answer.map_err(|_| format!("no watch within {PATIENCE:?}"))??;
         match answer.status() {
             http::StatusCode::OK => {}
@@ -269,7 +307,8 @@ impl<T: Object> Watch<T> {
             "ADDED" | "MODIFIED" | "DELETED" => {
                 let object: T = serde_json::from_str(object).map_err(wrong)?;
                 let version = object.meta().resource_version.clone();
-                self.copies.change(self.place, object, event.kind == "DELETED");
+                self.copies
+                    .change(self.place, object, event.kind == "DELETED");
                 self.changed.notify_one();
                 Ok(Some(version))
             }
