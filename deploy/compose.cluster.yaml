@@ -5,8 +5,9 @@
 name: bonghwa-cluster
 
 x-node: &node
+  # Only meta-a builds the image. Parallel builds of one tag can fail with "image already exists".
   image: bonghwa
-  build: { context: .., dockerfile: deploy/Dockerfile }
+  pull_policy: never
   environment: &environment
     BONGHWA_OBJECT_STORE: s3://telemetry/blocks
     BONGHWA_S3__ENDPOINT: http://s3:7070
@@ -23,7 +24,9 @@ x-node: &node
     test: [CMD, curl, --silent, --fail, "http://127.0.0.1:7800/ready"]
     interval: 5s
     start_period: 2m
-  depends_on: [s3]
+  # Compose builds before it creates any container. With meta-a here, `up ONE_NODE` builds the image too.
+  # Do not wait until meta-a is healthy: it needs a second meta node for that.
+  depends_on: [s3, meta-a]
   restart: unless-stopped
 
 x-meta: &meta
@@ -51,6 +54,8 @@ services:
 
   meta-a:
     <<: *meta
+    build: { context: .., dockerfile: deploy/Dockerfile }
+    depends_on: [s3]
     environment: { <<: *meta-environment, BONGHWA_NODE_NAME: meta-a, BONGHWA_ZONE: a, BONGHWA_ADVERTISE: "meta-a:7801" }
     volumes: ["meta-a:/var/lib/bonghwa"]
   meta-b:

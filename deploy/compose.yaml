@@ -8,6 +8,8 @@ services:
   bonghwa:
     image: bonghwa
     build: { context: .., dockerfile: deploy/Dockerfile }
+    # Without this, Compose looks for a missing image in a registry before it builds.
+    pull_policy: never
     command: [serve, --data-dir=/var/lib/bonghwa, --node-name=bonghwa, --tenancy=single]
     environment:
       BONGHWA_METRICS__SPAN_METRICS__ENABLED: "true"
