@@ -1,5 +1,4 @@
-//! Performance budgets. Bonghwa should reach each aim (from `design/performance.md`), and must
-//! reach each floor.
+//! Performance budgets. Bonghwa should reach each aim, and must reach each floor.
 
 use bonghwa_testkit::Signal;
 use serde::Serialize;

@@ -4,7 +4,7 @@ are partial.
 
     python chaos.py --binary BONGHWA [--directory DIR] [--events NAME,...] [--s3 SERVER [--seed N]]
 
-With --s3 the blocks lie on the testkit's S3 server (target/release/examples/s3), and while the load runs a few
+With --s3 the blocks lie on the testkit's S3 server (target/debug/examples/s3), and while the load runs a few
 of a hundred requests to it fail: errors, slow answers, torn uploads, answers that are lost.
 
 Ends by itself with a table, and with 1 where something did not hold.

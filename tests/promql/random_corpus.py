@@ -1,7 +1,7 @@
 """Writes random cases, answered by the reference, as a script for the runner of crates/promql.
 
     random_corpus.py --seed 1 --queries 2000 /tmp/random
-    PROMQL_CORPUS=/tmp/random cargo test --release -p bonghwa-promql --test corpus
+    PROMQL_CORPUS=/tmp/random cargo xtask test -p promql corpus::
 
 The series are those of data.py, from second 0 on.
 """

@@ -8,7 +8,7 @@ use bonghwa_testkit::{Generator, Server, wait};
 use prost::Message as _;
 use serde_json::Value;
 
-#[path = "../../crates/wire/tests/support/prometheus.rs"]
+#[path = "../../crates/wire/tests/wire/support/prometheus.rs"]
 pub mod messages;
 
 use messages::{Series, WriteRequest};

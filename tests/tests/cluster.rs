@@ -12,6 +12,7 @@ use tokio::sync::Mutex;
 static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
 
 async fn chaos(arguments: &[OsString]) -> Result<()> {
+    tools::set_up("iproute")?;
     let _turn = ONE_AT_A_TIME.lock().await;
     let script = tools::tests_dir().join("cluster/chaos.py");
     let mut command = Command::new(tools::python()?);

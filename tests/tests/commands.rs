@@ -1,7 +1,5 @@
 //! The commands about metrics: `query promql`, `check metrics` and `import prometheus`.
 
-mod moving_in;
-
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 
@@ -12,7 +10,7 @@ use bonghwa_tests::prometheus::messages::{sample, series};
 use bonghwa_tests::prometheus::{now, store};
 use serde_json::Value;
 
-async fn run(args: &[&str]) -> Result<String> {
+pub async fn run(args: &[&str]) -> Result<String> {
     let args: Vec<&std::ffi::OsStr> = args.iter().map(|arg| (*arg).as_ref()).collect();
     tools::run(&args).await
 }

@@ -1,8 +1,6 @@
 //! Real OpenTelemetry SDKs, directly and through a real Collector: every record comes back
 //! from SQL and from the trace API with every field as it was sent.
 
-mod jaeger_zipkin;
-
 use std::ffi::OsString;
 
 use anyhow::Result;

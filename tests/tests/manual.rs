@@ -1,5 +1,5 @@
 //! `docs/configuration.md` has every key, with its default and the comment of its field. To rewrite
-//! the page, run `UPDATE_DOCS=1 cargo xtask test --test manual`.
+//! the page, run `UPDATE_DOCS=1 cargo xtask test manual::`.
 
 use std::fs;
 

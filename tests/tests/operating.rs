@@ -291,7 +291,6 @@ async fn the_pages_tell_how_the_node_is() -> Result<()> {
     for (page, words) in [
         ("/ready", &["ready"][..]),
         ("/health", &["ok"]),
-        ("/version", &["\"version\":\""]),
         ("/config", &["flush_bytes:", "data_dir:"]),
         ("/metrics", &["# TYPE bonghwa_", "# HELP bonghwa_"]),
         ("/ring", &["\"state\":\"active\"", "\"leader\":\""]),
@@ -328,4 +327,37 @@ async fn the_pages_tell_how_the_node_is() -> Result<()> {
         "{page}"
     );
     server.stop().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_command_and_the_page_name_the_version_and_the_commit() -> Result<()> {
+    let mut server = Server::start(Store::Local).await?;
+    let page = server.http().get(server.url("/version")).send().await?;
+    let page: Value = page.json().await?;
+    let version = env!("CARGO_PKG_VERSION");
+    ensure!(page["version"] == version, "{page}");
+
+    let commit = page["commit"].as_str().unwrap_or_default();
+    let root = tools::tests_dir().join("..");
+    if root.join(".git").exists() {
+        let mut git = std::process::Command::new("git");
+        git.args(["cat-file", "-t", commit]).current_dir(root);
+        ensure!(git.output()?.stdout == b"commit\n", "{page}");
+    }
+
+    let printed = tools::run(&["--version".as_ref()]).await?;
+    ensure!(
+        printed == format!("bonghwa {version} ({commit})\n"),
+        "{printed}"
+    );
+    server.stop().await
+}
+
+#[test]
+fn the_chart_has_the_version_of_the_crates() -> Result<()> {
+    let chart = fs::read_to_string(tools::tests_dir().join("../charts/bonghwa/Chart.yaml"))?;
+    let chart: Value = serde_yaml_ng::from_str(&chart)?;
+    ensure!(chart["version"] == env!("CARGO_PKG_VERSION"), "{chart}");
+    ensure!(chart["appVersion"] == env!("CARGO_PKG_VERSION"), "{chart}");
+    Ok(())
 }

@@ -31,12 +31,13 @@ fn released(kind: &str) -> Result<Vec<PathBuf>> {
 async fn ask(server: &Server, expected: &Value, when: &str) -> Result<()> {
     let mut wrong = String::new();
     for (question, right) in expected["answers"].as_object().context("no answers")? {
-        let (answer, right) = match question.strip_prefix("trace ") {
-            Some(id) => (trace(server, id).await?, spans(right[1].as_array())?),
-            None => (
-                query(server, &expected["questions"], question).await?,
-                rounded(right),
-            ),
+        let questions = &expected["questions"];
+        let (answer, right) = if let Some(id) = question.strip_prefix("trace ") {
+            (trace(server, id).await?, spans(right[1].as_array())?)
+        } else if let Some(url) = question.strip_prefix("GET ") {
+            (get(server, questions, url).await?, right.clone())
+        } else {
+            (query(server, questions, question).await?, rounded(right))
         };
         if answer != right {
             wrong += &format!("\n{question}\n  answer:   {answer}\n  expected: {right}");
@@ -81,6 +82,43 @@ async fn query(server: &Server, questions: &Value, question: &str) -> Result<Val
         .await?;
     let answer: Value = answer.json().await.with_context(|| question.to_owned())?;
     Ok(rounded(answer.pointer("/data/result").unwrap_or(&answer)))
+}
+
+/// Asks a question of the list `get`. Each one is a URL, and a dotted path into the JSON answer. An
+/// empty path selects the whole answer as text.
+async fn get(server: &Server, questions: &Value, url: &str) -> Result<Value> {
+    let mut pairs = questions["get"]
+        .as_array()
+        .context("no list of URLs")?
+        .iter();
+    let pair = pairs.find(|pair| pair[0] == url);
+    let path = pair
+        .and_then(|pair| pair[1].as_str())
+        .with_context(|| format!("no path for {url}"))?;
+
+    let text = server
+        .http()
+        .get(server.url(url))
+        .send()
+        .await?
+        .text()
+        .await?;
+    if path.is_empty() {
+        return Ok(text.into());
+    }
+    let answer: Value = serde_json::from_str(&text).with_context(|| format!("{url}: {text}"))?;
+    Ok(select(&answer, &Vec::from_iter(path.split('.'))))
+}
+
+/// Follows a path of keys. The key `*` follows the rest of the path in each item of a list.
+fn select(value: &Value, path: &[&str]) -> Value {
+    match (path, value) {
+        ([], _) => value.clone(),
+        (["*", rest @ ..], Value::Array(items)) => {
+            items.iter().map(|item| select(item, rest)).collect()
+        }
+        ([key, rest @ ..], _) => select(&value[key], rest),
+    }
 }
 
 /// Rounds PromQL sample values to ten digits, because the order in which series are summed changes

@@ -1,20 +1,17 @@
 //! Tests both versions of remote write. SQL must return every field that was sent, from the tail
 //! and from blocks. Also tests a real Prometheus that sends its scraped samples.
 
-#[path = "../../crates/wire/tests/support/prometheus.rs"]
-mod messages;
-
 use std::io::Write as _;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use bonghwa_testkit::prometheus::Prometheus;
 use bonghwa_testkit::{Generator, Server, wait};
-use bonghwa_tests::{On, on_every_store};
-use messages::{
+use bonghwa_tests::prometheus::messages::{
     Exemplar, Histogram, Metadata, MetadataV2, Sample, Series, Span, WriteRequest, labels, sample,
     series, to_v2,
 };
+use bonghwa_tests::{On, on_every_store};
 use prost::Message as _;
 use serde_json::{Value, json};
 

@@ -122,7 +122,6 @@ spec:
       {{- end }}
       volumeMounts:
         - { name: data, mountPath: /var/lib/bonghwa }
-        # Queries that need more memory than they have write here.
         - { name: tmp, mountPath: /tmp }
         - { name: config, mountPath: /etc/bonghwa/bonghwa.yaml, subPath: bonghwa.yaml, readOnly: true }
         {{- if .token }}

@@ -1,5 +1,5 @@
 //! The checksums of a block. They are stored just before Parquet's footer, where other readers
-//! ignore them. So a block with checksums is still version 2, and the first release can read it.
+//! ignore them. So a block with checksums is still version 2, and release dbd358c can read it.
 //!
 //! | Bytes, little-endian | Content |
 //! |---|---|

@@ -13,7 +13,7 @@ use crate::{auth, commands};
 /// Logs, metrics and traces in one system: OTLP, remote write and scrapes in, Parquet on object
 /// storage, PromQL, LogQL, TraceQL and SQL out, alarms built in.
 #[derive(Parser)]
-#[command(name = "bonghwa", version, propagate_version = true)]
+#[command(name = "bonghwa", version = crate::version::LINE, propagate_version = true)]
 pub struct Cli {
     #[command(subcommand)]
     command: Command,

@@ -22,6 +22,7 @@ mod sinks;
 mod storage;
 mod tenancy;
 mod units;
+mod version;
 
 use std::process::ExitCode;
 

@@ -53,7 +53,7 @@ pub fn router(node: Arc<Node>, config: &Config) -> Router {
         )
         .route(
             "/version",
-            get(|| async { axum::Json(json!({ "version": env!("CARGO_PKG_VERSION") })) }),
+            get(|| async { axum::Json(crate::version::BUILD) }),
         )
         .route("/ring", get(ring))
         .route("/admin/flush", post(flush))

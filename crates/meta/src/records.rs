@@ -84,7 +84,7 @@ mod tests {
         assert_eq!(
             state.encode()[0],
             2,
-            "the first release reads a state without records"
+            "release dbd358c reads a state without records"
         );
         assert!(!write(&mut state, "", 0, "big", 30 << 20));
         assert!(write(&mut state, "l", 1, "big", 30 << 20) && write(&mut state, "l", 1, "a", 3));

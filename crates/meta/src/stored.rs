@@ -11,7 +11,7 @@ use crate::state::{LastFlush, State};
 
 /// The newest version of the format that this build reads.
 pub(crate) const VERSION: u8 = 3;
-/// The version that is written until the cluster uses records, so that the first release can read
+/// The version that is written until the cluster uses records, so that release dbd358c can read
 /// it.
 const VERSION_WITHOUT_RECORDS: u8 = 2;
 /// The catalog is encoded in parts of this size, to keep temporary copies small.

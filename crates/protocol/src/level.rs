@@ -3,7 +3,7 @@
 //!
 //! | Level | Adds |
 //! |---|---|
-//! | 0 | the first release |
+//! | 0 | release dbd358c |
 //! | 1 | `WriteRecords`, and version 3 of meta's snapshots; variants in the plans that queriers share; LogQL deletes |
 //!
 //! A node registers its level as one more entry of its `roles`. A field of its own would not work:

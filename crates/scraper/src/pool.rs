@@ -289,7 +289,7 @@ fn make(job: &Job, groups: &[Arc<Group>]) -> (BTreeMap<u64, Target>, Seen) {
             let discovered = Arc::new(discovered);
             match Target::make(job, &discovered) {
                 Ok(Relabelled::Target(target)) => {
-                    drop(targets.entry(target.key).or_insert(*target))
+                    targets.entry(target.key).or_insert(*target);
                 }
                 Ok(Relabelled::Dropped) => {
                     seen.dropped_count += 1;

@@ -20,24 +20,24 @@ fn no_seed_violates_an_invariant() {
     assert!(run.status.success(), "{}", text(&run));
 }
 
-/// Two runs with the same seed must have the same event hash. The hash covers every network call,
-/// object store request and fault, each with its time.
+/// Returns the hash of a run. It covers every network call, object store request and fault, each
+/// with its time.
+fn event_hash(seed: &str) -> u64 {
+    let run = sim(&["--quiet", "--seed", seed]);
+    let printed = text(&run);
+    assert!(run.status.success(), "{printed}");
+
+    let mut words = printed.split(' ').skip_while(|word| *word != "hash");
+    u64::from_str_radix(words.nth(1).unwrap(), 16).unwrap()
+}
+
 #[test]
 fn a_seed_is_a_run() {
-    for seed in ["3", "77"] {
-        let hash = || {
-            let run = sim(&["--quiet", "--seed", seed]);
-            let line = text(&run).lines().next().unwrap_or_default().to_owned();
-            line.split_once(" simulated")
-                .map(|(same, _)| same.to_owned())
-                .unwrap_or(line)
-        };
-        assert_eq!(hash(), hash());
-    }
-    assert_ne!(
-        text(&sim(&["--quiet", "--seed", "3"])),
-        text(&sim(&["--quiet", "--seed", "4"]))
-    );
+    let first = event_hash("3");
+    let second = event_hash("77");
+    assert_ne!(first, second);
+    assert_eq!(event_hash("3"), first);
+    assert_eq!(event_hash("77"), second);
 }
 
 /// The invariant checks detect each injected bug.

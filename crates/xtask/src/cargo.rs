@@ -1,149 +1,114 @@
-//! The cargo commands. All of them share one target directory and one profile, so that
-//! the dependencies are built once.
+//! Runs cargo. All commands share one target directory, so each profile builds the dependencies
+//! once.
+//!
+//! Cargo chooses the features of dependencies from the packages that a command names. So every
+//! command names `--workspace` or the server's package. A test checks that both give the same
+//! features.
 
-use std::ffi::OsString;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::{Result, anyhow};
 
-use crate::{progress, setup};
+use crate::tools::{self, Tool};
+use crate::{paths, progress, rocksdb};
 
-/// Returns the repository's root.
-pub fn root() -> PathBuf {
-    // Set at run time by `cargo run`; a binary that was moved runs where it was built.
-    let manifest =
-        std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or_else(|| env!("CARGO_MANIFEST_DIR").into());
-    let manifest = PathBuf::from(manifest);
-    manifest
-        .ancestors()
-        .nth(2)
-        .map(Path::to_path_buf)
-        .unwrap_or(manifest)
+/// How the code is compiled.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Profile {
+    /// Quick to build: for the demo and the tests.
+    Dev,
+    /// Quick to run: for benchmarks, packages and the image.
+    Release,
 }
 
-/// Returns `CARGO_TARGET_DIR`, or `~/.cache/bonghwa/target`.
-pub fn target_dir() -> Result<PathBuf> {
-    match std::env::var_os("CARGO_TARGET_DIR") {
-        Some(dir) => Ok(root().join(dir)),
-        None => Ok(setup::home()?.join(".cache/bonghwa/target")),
+impl Profile {
+    /// Returns where a build with this profile leaves a program.
+    pub fn program(self, name: &str) -> Result<PathBuf> {
+        let dir = match self {
+            Profile::Dev => "debug",
+            Profile::Release => "release",
+        };
+        Ok(paths::target_dir()?.join(dir).join(name))
     }
 }
 
-/// Returns where the release build leaves the server.
-pub fn server() -> Result<PathBuf> {
-    Ok(target_dir()?.join("release/bonghwa"))
-}
-
 /// Returns a cargo command of this workspace.
-pub fn cargo(task: &str) -> Result<Command> {
-    let program = std::env::var_os("CARGO").unwrap_or_else(|| OsString::from("cargo"));
-    let mut command = Command::new(program);
-    command.arg(task).current_dir(root());
-    command.env("CARGO_TARGET_DIR", target_dir()?);
-    command.env("BONGHWA_CACHE", setup::cache()?);
+pub fn command(task: &str, profile: Profile) -> Result<Command> {
+    let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    command.arg(task).current_dir(paths::root());
+    if profile == Profile::Release {
+        command.arg("--release");
+    }
+
+    command.env("CARGO_TARGET_DIR", paths::target_dir()?);
+    command.env("BONGHWA_CACHE", paths::cache()?);
+    rocksdb::link(&mut command, profile)?;
+
     // The variables that cargo set for xtask do not apply to the child process.
     for (name, _) in std::env::vars_os() {
-        let stale = name
-            .to_str()
-            .is_some_and(|n| n.starts_with("CARGO_PKG_") || n.starts_with("CARGO_MANIFEST_"));
-        if stale {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
             command.env_remove(name);
         }
     }
     Ok(command)
 }
 
-/// Builds the server.
-pub fn build_server() -> Result<()> {
-    build(None, &["bonghwa"])
+/// Builds the server, and installs `tools` meanwhile. Returns the server's path.
+pub fn build_server(profile: Profile, tools: &[Tool]) -> Result<PathBuf> {
+    build(profile, &["--package=bonghwa", "--bin=bonghwa"], tools)?;
+    profile.program("bonghwa")
 }
 
-/// Builds programs of the server's package and of another one. The server's package is always
-/// named, because its dependencies have the features that all tests need (a test checks that): so
-/// no dependency is compiled twice.
-fn build(package: Option<&str>, programs: &[&str]) -> Result<()> {
-    let packages = ["bonghwa"]
-        .into_iter()
-        .chain(package)
-        .flat_map(|package| ["--package", package]);
-    let programs = programs.iter().flat_map(|program| ["--bin", program]);
-    progress::show(
-        cargo("build")?
-            .args(["--release", "--locked"])
-            .args(packages)
-            .args(programs),
-    )
+/// Builds the targets that these cargo arguments select, and installs `tools` meanwhile.
+pub fn build(profile: Profile, targets: &[&str], tools: &[Tool]) -> Result<()> {
+    with_tools(profile, tools, || {
+        progress::show(command("build", profile)?.arg("--locked").args(targets))
+    })
 }
 
-/// Builds and runs the tests.
-pub fn test(args: &[String]) -> Result<()> {
-    // The end-to-end tests start the server's binary, which `cargo test` alone may not build.
-    progress::show(cargo("build")?.args([
-        "--release",
-        "--workspace",
-        "--bins",
-        "--tests",
-        "--examples",
-    ]))?;
-    let mut test = cargo("test")?;
-    test.args(["--release", "--no-fail-fast"]);
-    if !args.iter().any(|a| a == "-p" || a == "--package") {
-        test.arg("--workspace");
+/// Calls `build` once programs can be linked, and installs `tools` beside it.
+pub fn with_tools<T>(
+    profile: Profile,
+    tools: &[Tool],
+    build: impl FnOnce() -> Result<T>,
+) -> Result<T> {
+    Tool::Compilers.install()?;
+    let (built, ()) = beside(
+        || {
+            prepare_linking(profile)?;
+            build()
+        },
+        || tools::install(tools),
+    )?;
+    Ok(built)
+}
+
+/// Builds RocksDB if it is missing. Only the linker needs it, so libraries compile meanwhile.
+fn prepare_linking(profile: Profile) -> Result<()> {
+    if rocksdb::is_built(profile)? {
+        return rocksdb::install(profile);
     }
-    progress::show(test.args(args))?;
-    progress::say("all tests passed");
+    let mut libraries = command("build", profile)?;
+    libraries.args(["--locked", "--lib", "--package=bonghwa"]);
+    libraries.args(["--package=bonghwa-querier", "--package=bonghwa-ruler"]);
+    beside(
+        || progress::show(&mut libraries),
+        || rocksdb::install(profile),
+    )?;
     Ok(())
 }
 
-/// Checks the formatting of the source code.
-pub fn format() -> Result<()> {
-    progress::show(cargo("fmt")?.args(["--all", "--check"]))
-}
-
-/// Runs Clippy, and treats warnings as errors.
-pub fn clippy() -> Result<()> {
-    let args = [
-        "--release",
-        "--workspace",
-        "--all-targets",
-        "--",
-        "-D",
-        "warnings",
-    ];
-    progress::show(cargo("clippy")?.args(args))
-}
-
-/// Builds the API documentation and denies warnings.
-pub fn docs() -> Result<()> {
-    let mut doc = cargo("doc")?;
-    // Private items are documented too, so a link to one leads somewhere.
-    doc.env(
-        "RUSTDOCFLAGS",
-        "-D warnings -A rustdoc::private_intra_doc_links",
-    );
-    progress::show(doc.args([
-        "--release",
-        "--workspace",
-        "--no-deps",
-        "--document-private-items",
-    ]))
-}
-
-/// Runs the benchmarks' binary.
-pub fn bench(args: &[String]) -> Result<()> {
-    build(Some("bonghwa-benches"), &["bonghwa", "bench"])?;
-    let mut run = Command::new(target_dir()?.join("release/bench"));
-    run.args(args)
-        .current_dir(root())
-        .env("BONGHWA_CACHE", setup::cache()?)
-        .env("BONGHWA_BIN", server()?);
-    progress::show(&mut run).context("the benchmark failed")
-}
-
-/// Runs the simulation's binary.
-pub fn sim(args: &[String]) -> Result<()> {
-    build(Some("bonghwa-sim"), &["sim"])?;
-    let mut run = Command::new(target_dir()?.join("release/sim"));
-    progress::show(run.args(args).current_dir(root())).context("a simulation found a violation")
+/// Runs two jobs at the same time, and waits for both.
+pub fn beside<A, B: Send>(
+    first: impl FnOnce() -> Result<A>,
+    second: impl FnOnce() -> Result<B> + Send,
+) -> Result<(A, B)> {
+    std::thread::scope(|scope| {
+        let second = scope.spawn(second);
+        let first = first();
+        let second = second.join().map_err(|_| anyhow!("a job panicked"))?;
+        Ok((first?, second?))
+    })
 }

@@ -7,8 +7,10 @@ use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 
+use crate::cargo::{self, Profile};
+use crate::paths;
 use crate::progress::{say, show};
-use crate::{cargo, setup};
+use crate::tools::Tool;
 
 /// Arguments of `cargo xtask demo`.
 #[derive(clap::Args)]
@@ -16,6 +18,9 @@ pub struct Args {
     /// End after the first answers, and keep no data
     #[arg(long)]
     once: bool,
+    /// Build the optimised server, which takes more than twice as long
+    #[arg(long)]
+    release: bool,
     /// Where the server keeps its data
     #[arg(long, default_value = "bonghwa-data")]
     data_dir: PathBuf,
@@ -28,6 +33,14 @@ pub struct Args {
 }
 
 impl Args {
+    fn profile(&self) -> Profile {
+        if self.release {
+            Profile::Release
+        } else {
+            Profile::Dev
+        }
+    }
+
     fn listen(&self, default: u16) -> String {
         format!("127.0.0.1:{}", default + self.port_offset)
     }
@@ -40,7 +53,7 @@ impl Args {
             data.display(),
             data.join("demo.log").display()
         ));
-        let mut command = Command::new(cargo::server()?);
+        let mut command = Command::new(self.profile().program("bonghwa")?);
         command.arg("serve").arg("--data-dir").arg(data);
         // This variable is for set-up only. It is not a server setting.
         command.env_remove("BONGHWA_CACHE");
@@ -73,8 +86,8 @@ impl Args {
     }
 
     fn shop(&self) -> Result<Command> {
-        let mut command = Command::new(setup::cache()?.join("venv/bin/python"));
-        command.arg(cargo::root().join("tests/demo/shop.py"));
+        let mut command = Command::new(paths::cache()?.join("venv/bin/python"));
+        command.arg(paths::root().join("tests/demo/shop.py"));
         command.args(["--api", &format!("http://{}", self.listen(7800))]);
         command.args(["--otlp-grpc", &self.listen(4317)]);
         command.args(["--otlp-http", &format!("http://{}", self.listen(4318))]);
@@ -86,9 +99,13 @@ impl Args {
 
 /// Builds and starts the server, sends it data, and shows query results.
 pub fn run(args: &Args) -> Result<()> {
-    setup::build_tools()?;
-    setup::python()?;
-    cargo::build_server()?;
+    let server = cargo::build_server(args.profile(), &[Tool::Python])?;
+    say(&format!("built {}", server.display()));
+    if !args.release {
+        say("this is an unoptimised build, many times slower than a release");
+        say("for the fast one, run `cargo xtask demo --release`");
+    }
+
     if args.once {
         once(args)
     } else {

@@ -4,11 +4,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 
-use crate::progress::{quietly, say};
-use crate::setup::Package;
-use crate::{cargo, licences, setup};
+use crate::cargo::{self, Profile};
+use crate::progress::{output, quietly, say};
+use crate::tools::Tool;
+use crate::{licences, paths};
 
 /// Arguments of `cargo xtask dist`.
 #[derive(clap::Args)]
@@ -19,36 +20,21 @@ pub struct Args {
     /// Packs this server binary instead of building one
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
-    /// The packages' version, for example 0.1.0+20260131 for a nightly build [default: the
+    /// The packages' version, for example 0.2.0+20260131 for a nightly build [default: the
     /// server's]
     #[arg(long)]
     version: Option<String>,
 }
 
-const TOOLS: [Package; 1] = [Package {
-    name: "debhelper",
-    reason: "builds the Debian package, and finds the libraries that it depends on",
-    present: || Path::new("/usr/bin/dh").exists(),
-}];
-
 /// The file with the licences of the libraries.
 const LICENCES: &str = "LICENSES-OF-LIBRARIES";
 
-/// Installs what `dist` and its test need.
-pub fn tools() -> Result<()> {
-    setup::debian(&TOOLS)
-}
-
 /// Builds the server, packs it, and prints where the packages are.
 pub fn run(args: &Args) -> Result<()> {
-    tools()?;
+    Tool::Debhelper.install()?;
     let binary = match &args.binary {
         Some(binary) => std::path::absolute(binary)?,
-        None => {
-            setup::build_tools()?;
-            cargo::build_server()?;
-            cargo::server()?
-        }
+        None => cargo::build_server(Profile::Release, &[])?,
     };
     let version = match &args.version {
         Some(version) => version.clone(),
@@ -121,13 +107,13 @@ impl Release {
             ("@VERSION@", debian_version(&self.version)),
             ("@DATE@", self.date()?),
         ];
-        for file in fs::read_dir(cargo::root().join("deploy/debian"))? {
+        for file in fs::read_dir(paths::root().join("deploy/debian"))? {
             let file = file?;
             let to = source.join("debian").join(file.file_name());
             fs::copy(file.path(), &to)?;
             fill(&to, &values)?;
         }
-        fs::copy(cargo::root().join("README.md"), source.join("README.md"))?;
+        fs::copy(paths::root().join("README.md"), source.join("README.md"))?;
         copy_docs(source)?;
         fs::write(source.join(LICENCES), licences::texts()?)?;
         Ok(())
@@ -142,9 +128,9 @@ impl Release {
             (source.join("debian/bonghwa/usr/bin/bonghwa"), "bonghwa"),
             (source.join("debian/bonghwa.yaml"), "bonghwa.yaml"),
             (source.join("debian/bonghwa.service"), "bonghwa.service"),
-            (cargo::root().join("deploy/archive/README.md"), "README.md"),
-            (cargo::root().join("README.md"), "MANUAL.md"),
-            (cargo::root().join("LICENSE"), "LICENSE"),
+            (paths::root().join("deploy/archive/README.md"), "README.md"),
+            (paths::root().join("README.md"), "MANUAL.md"),
+            (paths::root().join("LICENSE"), "LICENSE"),
             (source.join(LICENCES), LICENCES),
         ] {
             fs::copy(&from, dir.join(to)).with_context(|| from.display().to_string())?;
@@ -202,7 +188,7 @@ fn time() -> Result<String> {
         Err(_) => output(
             Command::new("git")
                 .args(["log", "-1", "--format=%ct"])
-                .current_dir(cargo::root()),
+                .current_dir(paths::root()),
         )
         .context(
             "the packed files need a time: set SOURCE_DATE_EPOCH, or run this in a git checkout",
@@ -210,11 +196,12 @@ fn time() -> Result<String> {
     }
 }
 
-/// Returns the version that a server prints.
+/// Returns the version that a server prints, without the commit that follows it.
 fn version(binary: &Path) -> Result<String> {
     let line = output(Command::new(binary).arg("--version"))?;
     let version = line
         .strip_prefix("bonghwa ")
+        .and_then(|rest| rest.split(' ').next())
         .with_context(|| format!("{} is no bonghwa", binary.display()))?;
     Ok(version.to_owned())
 }
@@ -239,24 +226,12 @@ fn only_file(dir: &Path, ending: &str) -> Result<PathBuf> {
     found.with_context(|| format!("no {ending} in {}", dir.display()))
 }
 
-fn output(command: &mut Command) -> Result<String> {
-    let output = command
-        .output()
-        .with_context(|| format!("starting {:?}", command.get_program()))?;
-    ensure!(
-        output.status.success(),
-        "{command:?}: {}",
-        String::from_utf8_lossy(&output.stderr).trim()
-    );
-    Ok(String::from_utf8(output.stdout)?.trim().to_owned())
-}
-
 fn copy_docs(into: &Path) -> Result<()> {
     quietly(
         "copying the manual",
         Command::new("cp")
             .arg("-R")
-            .arg(cargo::root().join("docs"))
+            .arg(paths::root().join("docs"))
             .arg(into),
     )
 }
@@ -275,7 +250,7 @@ mod tests {
 
     #[test]
     fn packages_have_the_server_its_service_and_its_licences() {
-        tools().unwrap();
+        Tool::Debhelper.install().unwrap();
         let out = std::env::temp_dir().join(format!("xtask-dist-{}", std::process::id()));
         let release = Release {
             binary: "/bin/true".into(),

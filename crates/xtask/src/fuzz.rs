@@ -1,11 +1,12 @@
-//! Fuzzing the decoders of `crates/wire`.
+//! `cargo xtask fuzz`: runs the fuzz targets of all parsers.
 
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::cargo::{root, target_dir};
+use crate::paths::{root, target_dir};
 use crate::progress::{quietly, show};
+use crate::tools::Tool;
 
 const DIR: &str = "crates/wire/fuzz";
 
@@ -22,7 +23,7 @@ pub struct Args {
 
 /// Runs the targets one after another.
 pub fn run(args: &Args) -> Result<()> {
-    crate::setup::build_tools()?;
+    Tool::Compilers.install()?;
     if !succeeds(nightly(&["fuzz", "--version"]))? {
         quietly(
             "installing cargo-fuzz",

@@ -9,7 +9,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::{cargo, setup};
+use crate::paths;
 
 /// Returns a list of the libraries and their licences, followed by each distinct licence text.
 pub fn texts() -> Result<String> {
@@ -49,7 +49,7 @@ fn libraries() -> Result<BTreeSet<(String, String)>> {
         "--format={p}|{l}|",
     ]);
     let output = tree
-        .current_dir(cargo::root())
+        .current_dir(paths::root())
         .output()
         .context("starting cargo")?;
     ensure!(
@@ -77,7 +77,7 @@ fn libraries() -> Result<BTreeSet<(String, String)>> {
 /// Returns where cargo unpacked a library.
 fn source(library: &str) -> Result<PathBuf> {
     let home = std::env::var_os("CARGO_HOME").map_or_else(
-        || setup::home().map(|home| home.join(".cargo")),
+        || paths::home().map(|home| home.join(".cargo")),
         |home| Ok(home.into()),
     )?;
     let registries = fs::read_dir(home.join("registry/src"))

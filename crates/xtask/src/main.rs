@@ -3,22 +3,27 @@
 // The lint against direct use of clocks and processes applies to the product, not to its tools.
 #![allow(clippy::disallowed_methods)]
 
+mod apt;
 mod cargo;
-mod debian;
+mod checks;
 mod demo;
 mod dist;
 mod fuzz;
-mod go;
-mod helm;
 mod licences;
+mod paths;
 mod progress;
-mod python;
 mod rocksdb;
-mod setup;
-mod story;
+mod test;
+mod tools;
 
-use anyhow::Result;
+use std::process::Command;
+
+use anyhow::{Context, Result};
 use clap::{Parser, Subcommand, ValueEnum};
+
+use crate::cargo::Profile;
+use crate::checks::Check;
+use crate::tools::Tool;
 
 #[derive(Parser)]
 #[command(
@@ -33,22 +38,22 @@ struct Args {
 #[derive(Subcommand)]
 enum Task {
     /// Installs and lists the missing tools for the build and the tests
-    Setup,
-    /// Sets up and builds the server alone, and says where it is
+    Setup {
+        /// Install only these tools. By default, those of the build and of the quick tests
+        #[arg(value_enum)]
+        tools: Vec<Tool>,
+    },
+    /// Sets up and builds the optimised server, and says where it is
     Build,
     /// Starts a server, feeds it a small shop's telemetry, and shows example queries
     Demo(demo::Args),
-    /// Sets up and runs all tests
-    Test {
-        /// Passed on to `cargo test`, e.g. `-p bonghwa-tests --test crash`
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        args: Vec<String>,
-    },
-    /// Runs the CI checks
+    /// Sets up and runs the quick tests, all tests, or those with a given name
+    Test(test::Args),
+    /// Runs the checks of CI other than the tests
     Ci {
-        /// Run only these stages, in this order. By default, all stages run
+        /// Run only these checks, in this order. By default, all checks run
         #[arg(value_enum)]
-        stages: Vec<Stage>,
+        checks: Vec<Check>,
     },
     /// Runs a benchmark, e.g. `bench ingest` or `bench storage`
     Bench {
@@ -62,74 +67,54 @@ enum Task {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },
-    /// Fuzzes the decoders with cargo-fuzz and a nightly toolchain
+    /// Fuzzes the parsers with cargo-fuzz and a nightly toolchain
     Fuzz(fuzz::Args),
     /// Packs the server as .deb and .tar.gz
     Dist(dist::Args),
 }
 
-#[derive(Clone, Copy, PartialEq, ValueEnum)]
-enum Stage {
-    Format,
-    Python,
-    Clippy,
-    Docs,
-    Test,
-}
-
 fn main() -> Result<()> {
+    progress::start_clock();
     match Args::parse().task {
-        Task::Setup => setup::everything(),
+        Task::Setup { tools } if tools.is_empty() => {
+            Tool::Compilers.install()?;
+            rocksdb::install(Profile::Dev)?;
+            tools::install(&Tool::QUICK_TIER)
+        }
+        Task::Setup { tools } => tools::install(&tools),
         Task::Build => {
-            setup::build_tools()?;
-            cargo::build_server()?;
-            progress::say(&format!("built {}", cargo::server()?.display()));
+            let server = cargo::build_server(Profile::Release, &[])?;
+            progress::say(&format!("built {}", server.display()));
             Ok(())
         }
         Task::Demo(args) => demo::run(&args),
-        Task::Test { args } => {
-            setup::everything()?;
-            cargo::test(&args)
-        }
-        Task::Ci { stages } => ci(&stages),
-        Task::Bench { args } => {
-            setup::build_tools()?;
-            cargo::bench(&args)
-        }
-        Task::Sim { args } => {
-            setup::build_tools()?;
-            cargo::sim(&args)
-        }
+        Task::Test(args) => test::run(&args),
+        Task::Ci { checks } if checks.is_empty() => checks::run(Check::value_variants()),
+        Task::Ci { checks } => checks::run(&checks),
+        Task::Bench { args } => bench(&args),
+        Task::Sim { args } => sim(&args),
         Task::Fuzz(args) => fuzz::run(&args),
         Task::Dist(args) => dist::run(&args),
     }
 }
 
-fn ci(stages: &[Stage]) -> Result<()> {
-    let all = [
-        Stage::Format,
-        Stage::Python,
-        Stage::Clippy,
-        Stage::Docs,
-        Stage::Test,
-    ];
-    for stage in if stages.is_empty() { &all[..] } else { stages } {
-        match stage {
-            Stage::Format => cargo::format()?,
-            Stage::Python => python::lint()?,
-            Stage::Clippy => {
-                setup::build_tools()?;
-                cargo::clippy()?;
-            }
-            Stage::Docs => {
-                setup::build_tools()?;
-                cargo::docs()?;
-            }
-            Stage::Test => {
-                setup::everything()?;
-                cargo::test(&[])?;
-            }
-        }
-    }
-    Ok(())
+fn bench(args: &[String]) -> Result<()> {
+    let targets = ["--workspace", "--bin=bonghwa", "--bin=bench"];
+    cargo::build(Profile::Release, &targets, &[])?;
+
+    let mut bench = Command::new(Profile::Release.program("bench")?);
+    bench
+        .args(args)
+        .current_dir(paths::root())
+        .env("BONGHWA_CACHE", paths::cache()?)
+        .env("BONGHWA_BIN", Profile::Release.program("bonghwa")?);
+    progress::show(&mut bench).context("the benchmark failed")
+}
+
+fn sim(args: &[String]) -> Result<()> {
+    cargo::build(Profile::Release, &["--workspace", "--bin=sim"], &[])?;
+
+    let mut sim = Command::new(Profile::Release.program("sim")?);
+    sim.args(args).current_dir(paths::root());
+    progress::show(&mut sim).context("a simulation found a violation")
 }

@@ -2,13 +2,14 @@
 //! the results.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use bonghwa_testkit::Program;
 
 use super::*;
 
-async fn tool(path: &str, args: &[&str]) -> Result<String> {
-    let output = tokio::process::Command::new(tools::installed(path)?)
+async fn tool(program: PathBuf, args: &[&str]) -> Result<String> {
+    let output = tokio::process::Command::new(program)
         .args(args)
         .output()
         .await?;
@@ -33,7 +34,7 @@ async fn unit_tests_get_the_verdict_of_promtool() -> Result<()> {
     ] {
         let file = world.file("test.yml", &test.replace(right, wrong))?;
         let verdicts = [
-            tool("prometheus/usr/bin/promtool", &["test", "rules", &file]).await,
+            tool(tools::promtool()?, &["test", "rules", &file]).await,
             bonghwa(&["rules", "test", &file]).await,
         ];
         ensure!(
@@ -79,7 +80,7 @@ async fn alertmanager(world: &World) -> Result<(Program, String)> {
         r#"mount --bind "$0/share" /usr/share && exec "$0/bin/prometheus-alertmanager" "$@""#;
     let unshare = ["--map-root-user", "--mount", "sh", "-c", script].map(String::from);
     let args = [
-        tools::installed("alertmanager/usr")?.display().to_string(),
+        tools::alertmanager()?.display().to_string(),
         format!("--config.file={config}"),
         format!("--storage.path={}", world.dir.path().display()),
         format!("--web.listen-address={address}"),
@@ -98,7 +99,7 @@ async fn play(
     let flags = format!("--alertmanager.url={url} --no-version-check");
     let amtool = async |args: &str| {
         tool(
-            "alertmanager/usr/bin/amtool",
+            tools::alertmanager()?.join("bin/amtool"),
             &Vec::from_iter(flags.split(' ').chain(args.split(' '))),
         )
         .await

@@ -26,7 +26,7 @@ async fn through_a_collector_that_was_set_up_for_loki_tempo_and_prometheus() -> 
             .replace("@LOKI@", &server.url("")),
     )?;
     let _collector = Program::start(
-        tools::installed("story/collector/otelcol")?,
+        tools::old_collector()?,
         &[format!("--config={config}")],
         &otlp,
     )
@@ -140,7 +140,7 @@ async fn fails_and_recovers(
     job: &str,
 ) -> Result<(String, Shop)> {
     let (built, address) = (
-        tools::installed("story/shop/target")?.display().to_string(),
+        tools::spring_boot()?.display().to_string(),
         Program::address()?,
     );
     let args = [

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, bail, ensure};
 use bonghwa_testkit::tools;
 use serde_json::Value;
 
-use crate::render::{self, Rendered};
+use super::render::{self, Rendered};
 
 /// Where pods find their configuration and secrets.
 const MOUNTED: &str = "/etc/bonghwa/";

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 use bonghwa_testkit::{Generator, Server, Signal, Store, seed, tools};
 use serde_json::Value;
 
-use crate::render;
+use super::render;
 
 /// Reads a YAML file, and resolves its merge keys (`<<`).
 fn compose(file: &str) -> Result<Value> {
@@ -239,4 +239,27 @@ async fn helm_test(otlp: &str, api: &str) -> Result<std::result::Result<String, 
     } else {
         Err(text)
     })
+}
+
+/// BuildKit refuses to build one tag several times at once.
+#[test]
+fn one_service_builds_the_image_and_none_pulls_it() -> Result<()> {
+    for file in ["compose.yaml", "compose.cluster.yaml"] {
+        let compose = compose(file)?;
+        let mut builders = Vec::new();
+        for (name, service) in compose["services"].as_object().context("services")? {
+            if service["image"] != "bonghwa" {
+                continue;
+            }
+            ensure!(
+                service["pull_policy"] == "never",
+                "{file}: {name} may pull the image"
+            );
+            if !service["build"].is_null() {
+                builders.push(name);
+            }
+        }
+        ensure!(builders.len() == 1, "{file}: {builders:?} build the image");
+    }
+    Ok(())
 }

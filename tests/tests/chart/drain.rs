@@ -7,8 +7,8 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 
-use crate::api::{ApiServer, Request};
-use crate::render;
+use super::api::{ApiServer, Request};
+use super::render;
 
 const SCALE: &str = "/apis/apps/v1/namespaces/telemetry/statefulsets/bonghwa-ingester/scale";
 

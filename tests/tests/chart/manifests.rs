@@ -5,7 +5,7 @@ use anyhow::{Context, Result, ensure};
 use bonghwa_tests::python;
 use serde_json::{Value, json};
 
-use crate::render::{self, CASES};
+use super::render::{self, CASES};
 
 /// Custom resources. Kubernetes has no schemas for them, so the tests here check their fields
 /// directly.

@@ -4,7 +4,7 @@
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use crate::render::{self, Pod, Rendered};
+use super::render::{self, Pod, Rendered};
 
 #[test]
 fn services_lead_to_ports_of_pods() -> Result<()> {

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
-use crate::api::ApiServer;
-use crate::render::{self, Rendered};
+use super::api::ApiServer;
+use super::render::{self, Rendered};
 
 #[test]
 fn the_cluster_takes_over_the_addresses_of_the_single_node() -> Result<()> {

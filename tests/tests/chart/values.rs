@@ -3,7 +3,7 @@
 
 use anyhow::{Result, ensure};
 
-use crate::render;
+use super::render;
 
 #[test]
 fn values_that_cannot_work_are_refused() -> Result<()> {

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use bonghwa_testkit::{Server, Store};
 use serde_json::{Value, json};
 
-use crate::{SECOND, STATES, ask, base_time, items, move_to, send, text};
+use super::{SECOND, STATES, ask, base_time, items, move_to, send, text};
 
 type Labels = BTreeMap<String, String>;
 

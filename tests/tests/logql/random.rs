@@ -9,7 +9,7 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use serde_json::{Value, json};
 
-use crate::{SECOND, STATES, ask, base_time, items, move_to, send, text};
+use super::{SECOND, STATES, ask, base_time, items, move_to, send, text};
 
 const RECORDS: usize = 50_000;
 const SECONDS: i64 = 1_000;

@@ -29,8 +29,7 @@ pub async fn backfill(dir: &Path) -> Result<(i64, Vec<PathBuf>)> {
         .collect();
     let input = tempfile::NamedTempFile::new()?;
     std::fs::write(&input, text + "# EOF\n")?;
-    let mut promtool =
-        tokio::process::Command::new(tools::installed("prometheus/usr/bin/promtool")?);
+    let mut promtool = tokio::process::Command::new(tools::promtool()?);
     let output = promtool
         .args(["tsdb", "create-blocks-from", "openmetrics"])
         .args([input.path(), dir])

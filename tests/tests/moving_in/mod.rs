@@ -369,7 +369,7 @@ async fn a_journal_keeps_rows_from_being_stored_twice() -> Result<()> {
         &["skipped 200", "imported 400"],
     )
     .await?;
-    let rows = crate::run(&[
+    let rows = crate::commands::run(&[
         "query",
         "sql",
         "--address",

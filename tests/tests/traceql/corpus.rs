@@ -4,8 +4,8 @@ use anyhow::{Context, Result, bail, ensure};
 use bonghwa_testkit::{Server, Store};
 use serde_json::{Value, json};
 
-use crate::notation::{Fields, fields, request, trace_of, words};
-use crate::{STATES, ask, base_time, items, move_to, send, text};
+use super::notation::{Fields, fields, request, trace_of, words};
+use super::{STATES, ask, base_time, items, move_to, send, text};
 
 const SEARCH: &str = "/api/search";
 const RANGE: &str = "/api/metrics/query_range";

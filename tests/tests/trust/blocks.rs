@@ -11,7 +11,7 @@ use rand::seq::IndexedRandom;
 use reqwest::RequestBuilder;
 use serde_json::json;
 
-use crate::{NO_CACHES, add_blocks, eventually, files, scale};
+use super::{NO_CACHES, add_blocks, eventually, files, scale};
 
 const BY_HAND: (&str, &str) = ("BONGHWA_COMPACTOR__INTERVAL", "1h");
 

@@ -11,7 +11,7 @@ use bonghwa_testkit::{Load, Oracle, seed};
 use bonghwa_tests::{On, on_every_store};
 use serde_json::json;
 
-use crate::{acks, eventually, send, three_nodes};
+use super::{acks, eventually, send, three_nodes};
 
 const DISK: &str = "SMALL_DISK";
 

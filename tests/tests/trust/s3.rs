@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use bonghwa_testkit::faults::Fault;
 use bonghwa_testkit::{FaultMix, Oracle, S3, Server, Store, seed, wait};
 
-use crate::{NO_CACHES, add_blocks, eventually, files, send};
+use super::{NO_CACHES, add_blocks, eventually, files, send};
 
 const MINUTE: Duration = Duration::from_secs(60);
 

@@ -13,7 +13,7 @@ use serde_json::json;
 use tokio::io::{self, AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::{eventually, scale, send};
+use super::{eventually, scale, send};
 
 const REQUESTS: &str = "bonghwa_distributor_requests_total";
 

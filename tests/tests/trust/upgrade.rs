@@ -6,7 +6,7 @@ use std::sync::Arc;
 use anyhow::{Result, ensure};
 use bonghwa_testkit::{Load, Oracle, seed, tools};
 
-use crate::{acks, eventually, send, three_nodes};
+use super::{acks, eventually, send, three_nodes};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rolling_upgrade_loses_nothing() -> Result<()> {

@@ -90,7 +90,7 @@ pub(crate) struct Directory {
     /// Whether the block has checksums. See [`crate::checksums`] for their format.
     #[prost(bool, tag = "5")]
     pub has_checksums: bool,
-    /// Only blocks of logs have a gram index. Small blocks and those of the first release have
+    /// Only blocks of logs have a gram index. Small blocks and those of release dbd358c have
     /// none.
     #[prost(message, optional, tag = "6")]
     pub grams: Option<grams::GramIndex>,

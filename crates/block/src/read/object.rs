@@ -26,7 +26,7 @@ pub(crate) struct ObjectReader {
     /// Whether to read each range twice and compare the bytes. This protects blocks without
     /// checksums.
     pub reads_twice: bool,
-    /// The checksums. Blocks of the first release have none.
+    /// The checksums. Blocks of release dbd358c have none.
     pub checksums: Option<Arc<Checksums>>,
     /// The already fetched end of the object, and its offset. The part that chunk checksums cover
     /// is not verified yet.

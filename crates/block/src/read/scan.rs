@@ -95,7 +95,7 @@ impl BlockReader {
         })
     }
 
-    /// Returns whether the block has checksums. Blocks that the first release wrote have none.
+    /// Returns whether the block has checksums. Blocks that release dbd358c wrote have none.
     pub fn has_checksums(&self) -> bool {
         self.footer.checksums.is_some()
     }

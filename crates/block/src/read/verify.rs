@@ -19,7 +19,7 @@ const STEP: u64 = 4 << 20;
 pub enum Verified {
     /// Every byte matches its checksum.
     Whole,
-    /// The block has no checksums, because the first release wrote it. All its rows were decoded
+    /// The block has no checksums, because release dbd358c wrote it. All its rows were decoded
     /// without error.
     WithoutChecksums,
 }

@@ -12,6 +12,6 @@ mod faults;
 mod garbage;
 mod keeps;
 mod many;
-#[path = "../../../block/tests/support/mod.rs"]
+#[path = "../../../block/tests/block/support/mod.rs"]
 mod support;
 mod world;

@@ -276,7 +276,7 @@ async fn three_nodes_lose_their_leader() {
     }
 }
 
-/// A meta node of the first release applies nothing after a command that it does not know.
+/// A meta node of release dbd358c applies nothing after a command that it does not know.
 #[tokio::test(flavor = "multi_thread")]
 async fn records_enter_the_log_only_after_every_node_can_read_them() {
     let dir = tempfile::tempdir().unwrap();

@@ -97,7 +97,7 @@ fn a_newer_snapshot_asks_for_an_upgrade() {
     ));
 }
 
-/// Every later release must be able to read the format of the first release.
+/// Every later release must be able to read the format of release dbd358c.
 #[test]
 fn the_first_format_is_read() {
     let stored = include_bytes!("state-v1.bin");

@@ -338,7 +338,7 @@ impl Scan {
                 .map_err(|e| QueryError::Internal(e.to_string()))?;
             let mut rows = self.rows(part, numbers.clone());
             rows.add(columns.clone(), batch.columns().to_vec())?;
-            // Filter by time again, because a leader that runs Bonghwa's first release also sends
+            // Filter by time again, because a leader that runs release dbd358c also sends
             // rows outside the range.
             rows.table.retain(
                 rows.table

@@ -89,7 +89,7 @@ impl Tail {
             through: self.through,
             columns: columns.iter().map(Column::to_proto).collect(),
             predicate: Some(predicate.to_proto()),
-            // Leaders that run the first release need these fields.
+            // Leaders that run release dbd358c need these fields.
             min_time: predicate.min_time,
             max_time: predicate.max_time,
             services: predicate.services.clone().unwrap_or_default(),

@@ -1,6 +1,6 @@
 //! Stores log entries in a sequence of segment files that all groups share, with an index in
-//! memory. Each entry is written once. Earlier releases kept entries in RocksDB, which wrote each
-//! one twice: to its write-ahead log and to a table. `loadtest/README.md` has the measurement.
+//! memory. Each entry is written once. RocksDB would write each one twice: to its write-ahead log
+//! and to a table.
 //!
 //! An entry is live until it is trimmed or truncated. A segment is released (deleted or reused)
 //! once it has no live entries and all older segments are released. If a few live entries prevent
