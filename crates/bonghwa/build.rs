@@ -22,7 +22,7 @@ fn main() {
 /// Returns the checked-out commit, and makes cargo run this script again when it changes.
 fn checked_out() -> Option<String> {
     // Unpacked sources may lie inside the repository of another project.
-    git(&["ls-files", "--error-unmatch", "build.rs"])?;
+    git(&["ls-files", "--error-unmatch", "Cargo.toml"])?;
 
     // `HEAD` changes with the branch, and its log changes with every commit.
     for name in ["HEAD", "logs/HEAD"] {

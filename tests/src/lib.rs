@@ -67,14 +67,16 @@ impl On {
 /// Generates one test for each kind of store from an async function that takes an [`On`].
 #[macro_export]
 macro_rules! on_every_store {
-    ($test:ident) => {
+    ($(#[$attribute:meta])* $test:ident) => {
         mod $test {
             #[tokio::test(flavor = "multi_thread")]
+            $(#[$attribute])*
             async fn on_a_local_directory() -> anyhow::Result<()> {
                 super::$test($crate::On::Local).await
             }
 
             #[tokio::test(flavor = "multi_thread")]
+            $(#[$attribute])*
             async fn on_s3() -> anyhow::Result<()> {
                 super::$test($crate::On::S3).await
             }

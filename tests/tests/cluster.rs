@@ -31,6 +31,7 @@ async fn chaos(arguments: &[OsString]) -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "tier slow"]
 async fn no_acked_record_is_lost_or_doubled_whatever_breaks() -> Result<()> {
     chaos(&[]).await
 }
@@ -38,6 +39,7 @@ async fn no_acked_record_is_lost_or_doubled_whatever_breaks() -> Result<()> {
 /// Flushes fail and are retried. During the retries, the leader is killed or cut off from the
 /// network.
 #[tokio::test]
+#[ignore = "tier slow"]
 async fn nor_over_an_object_store_that_fails() -> Result<()> {
     let events = "kill -9 an ingester that leads,cut a leader off the network,kill -9 a whole zone";
     chaos(&[

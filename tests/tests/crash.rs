@@ -11,8 +11,12 @@ use bonghwa_testkit::{FaultMix, Load, Oracle, S3, Server, Signal, Store, seed, w
 use rand::Rng as _;
 use rand::rngs::StdRng;
 
-/// How often the server is killed; `BONGHWA_KILLS` sets another number.
-const KILLS: u64 = 50;
+/// How often the quick tier kills a server.
+const FEW_KILLS: u64 = 6;
+/// How often the slow tier kills a server. `BONGHWA_KILLS` sets another number for both tiers.
+const MANY_KILLS: u64 = 50;
+/// A run stops waiting for a missing kind of fault after this many kills.
+const KILLS_FOR_FAULTS: u64 = 200;
 const FAULTS: [Fault; 5] = [
     Fault::Error,
     Fault::SlowDown,
@@ -21,26 +25,51 @@ const FAULTS: [Fault; 5] = [
     Fault::LostAnswer,
 ];
 
-#[tokio::test(flavor = "multi_thread")]
-async fn killed_on_a_local_directory() -> Result<()> {
-    let seed = seed::draw("killed_on_a_local_directory");
-    Run::new(seed, Store::Local, None).await?.survives().await
+/// Generates a test for the quick tier and one for the slow tier.
+macro_rules! in_both_tiers {
+    ($test:ident) => {
+        mod $test {
+            #[tokio::test(flavor = "multi_thread")]
+            async fn a_few_times() -> anyhow::Result<()> {
+                super::$test(super::FEW_KILLS).await
+            }
+
+            #[tokio::test(flavor = "multi_thread")]
+            #[ignore = "tier slow"]
+            async fn many_times() -> anyhow::Result<()> {
+                super::$test(super::MANY_KILLS).await
+            }
+        }
+    };
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn killed_on_s3() -> Result<()> {
+in_both_tiers!(killed_on_a_local_directory);
+in_both_tiers!(killed_on_s3);
+in_both_tiers!(killed_while_s3_fails);
+
+async fn killed_on_a_local_directory(kills: u64) -> Result<()> {
+    let seed = seed::draw("killed_on_a_local_directory");
+    Run::new(seed, Store::Local, None)
+        .await?
+        .survives(kills)
+        .await
+}
+
+async fn killed_on_s3(kills: u64) -> Result<()> {
     let seed = seed::draw("killed_on_s3");
     let s3 = S3::start(seed).await?;
-    Run::new(seed, Store::S3(s3), None).await?.survives().await
+    Run::new(seed, Store::S3(s3), None)
+        .await?
+        .survives(kills)
+        .await
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn killed_while_s3_fails() -> Result<()> {
+async fn killed_while_s3_fails(kills: u64) -> Result<()> {
     let seed = seed::draw("killed_while_s3_fails");
     let s3 = S3::start(seed).await?;
     Run::new(seed, Store::S3(s3.clone()), Some(s3.clone()))
         .await?
-        .survives()
+        .survives(kills)
         .await?;
     println!("faults: {}", s3.faults());
     for fault in FAULTS {
@@ -73,19 +102,19 @@ impl Run {
         })
     }
 
-    async fn survives(mut self) -> Result<()> {
+    async fn survives(mut self, kills: u64) -> Result<()> {
         let began = Instant::now();
         let wanted = std::env::var("BONGHWA_KILLS")
             .ok()
             .and_then(|k| k.parse().ok())
-            .unwrap_or(KILLS);
+            .unwrap_or(kills);
         // Faults are random, so the run continues for a while if one kind of fault has not occurred
         // yet.
         let (mut kills, lacks_fault) = (0, |s3: &S3| {
             FAULTS.iter().any(|fault| s3.faults().struck(*fault) == 0)
         });
         while kills < wanted
-            || (kills < 4 * wanted && self.failing.as_deref().is_some_and(lacks_fault))
+            || (kills < KILLS_FOR_FAULTS && self.failing.as_deref().is_some_and(lacks_fault))
         {
             kills += 1;
             self.burst(kills).await?;

@@ -9,6 +9,10 @@ use bonghwa_testkit::collector::{Collector, Onward};
 use bonghwa_tests::{On, on_every_store, python};
 
 on_every_store!(every_field_comes_back);
+on_every_store!(
+    #[ignore = "tier peers"]
+    every_field_comes_back_through_a_collector
+);
 
 async fn every_field_comes_back(on: On) -> Result<()> {
     let mut server = on.server().await?;
@@ -16,7 +20,11 @@ async fn every_field_comes_back(on: On) -> Result<()> {
     deliver(&server, "http", server.otlp_http(), "direct-http", &[]).await?;
     // OTLP/HTTP is served on the API port too.
     deliver(&server, "http", server.url(""), "api-port", &[]).await?;
+    server.stop().await
+}
 
+async fn every_field_comes_back_through_a_collector(on: On) -> Result<()> {
+    let mut server = on.server().await?;
     let collector = Collector::start(&server, Onward::Grpc).await?;
     deliver(
         &server,

@@ -307,22 +307,32 @@ fn keys(offered: &mut BTreeSet<String>, section: &str, value: &Value) {
     }
 }
 
-/// These metrics appear in `/metrics` only after events that the test does not cause. So the test
-/// only checks that the program contains their names.
-const RARE: [&str; 13] = [
+/// These names appear in `/metrics` only after events that the test does not cause, or only as the
+/// name or value of a label. So the test only checks that the program contains them.
+const RARE: [&str; 23] = [
     "bonghwa_auth_file_broken",
     "bonghwa_auth_refused_total",
+    "bonghwa_block_cache",
+    "bonghwa_block_damaged_reads_total",
+    "bonghwa_compactor_damaged_blocks",
+    "bonghwa_compactor_verified_blocks_total",
     "bonghwa_distributor_deduplicated_items_total",
     "bonghwa_distributor_service_graph_queued_spans",
     "bonghwa_distributor_service_graph_waiting_spans",
+    "bonghwa_distributor_suspect_timestamps_total",
     "bonghwa_distributor_uncounted_requests_total",
     "bonghwa_distributor_uncounted_spans_total",
     "bonghwa_ingester_overloaded_total",
     "bonghwa_ingester_unreadable_entries_total",
+    "bonghwa_ruler_evaluations_total",
+    "bonghwa_ruler_leader",
+    "bonghwa_ruler_notifications_total",
+    "bonghwa_ruler_shards",
     "bonghwa_scraper_config_broken",
     "bonghwa_scraper_discovery_failures_total",
     "bonghwa_scraper_reloads_total",
     "bonghwa_scraper_skipped_scrapes_total",
+    "bonghwa_source",
 ];
 
 /// Adds a server's metric names and SQL columns to `offered`. The server first receives, scrapes,
@@ -384,15 +394,15 @@ async fn metrics_and_columns(offered: &mut BTreeSet<String>) -> Result<()> {
         .lines()
         .filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next());
     offered.extend(types.map(|name| format!("metric: {name}")));
-    for name in RARE {
-        if Command::new("grep")
-            .args(["--quiet", "--fixed-strings", name])
-            .arg(tools::bonghwa()?)
-            .status()?
-            .success()
-        {
-            offered.insert(format!("metric: {name}"));
-        }
-    }
+    let mut grep = Command::new("grep");
+    grep.args([
+        "--text",
+        "--only-matching",
+        "--fixed-strings",
+        &RARE.join("\n"),
+    ]);
+    let found = grep.arg(tools::bonghwa()?).env("LC_ALL", "C").output()?;
+    let found = String::from_utf8(found.stdout)?;
+    offered.extend(found.lines().map(|name| format!("metric: {name}")));
     server.stop().await
 }

@@ -15,6 +15,7 @@ fn text(output: &Output) -> String {
 }
 
 #[test]
+#[ignore = "tier slow"]
 fn no_seed_violates_an_invariant() {
     let run = sim(&["--first", "1", "--seeds", "40", "--jobs", "2"]);
     assert!(run.status.success(), "{}", text(&run));
@@ -34,14 +35,13 @@ fn event_hash(seed: &str) -> u64 {
 #[test]
 fn a_seed_is_a_run() {
     let first = event_hash("3");
-    let second = event_hash("77");
-    assert_ne!(first, second);
     assert_eq!(event_hash("3"), first);
-    assert_eq!(event_hash("77"), second);
+    assert_ne!(event_hash("77"), first);
 }
 
 /// The invariant checks detect each injected bug.
 #[test]
+#[ignore = "tier slow"]
 fn planted_bugs_are_found() {
     for bug in [
         "ack-before-quorum",

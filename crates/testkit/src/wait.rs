@@ -5,8 +5,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 
-/// How often a condition is looked at.
-const TICK: Duration = Duration::from_millis(10);
+/// The pause between two looks at a condition doubles from the first to the longest. A look is
+/// often a query, and constant polling would take the processor from the tests beside this one.
+const FIRST_PAUSE: Duration = Duration::from_millis(10);
+const LONGEST_PAUSE: Duration = Duration::from_millis(160);
 
 /// Polls `condition` until it yields a value. Past the deadline the error names `what`
 /// and carries the last reason that the condition gave for not being met.
@@ -16,17 +18,16 @@ where
     Fut: Future<Output = Result<T, String>>,
 {
     let end = Instant::now() + deadline;
-    let mut ticks = tokio::time::interval(TICK);
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut pause = FIRST_PAUSE;
     loop {
-        ticks.tick().await;
         match condition().await {
             Ok(value) => return Ok(value),
             Err(reason) if Instant::now() >= end => {
                 bail!("{what}: not within {deadline:?}; last: {reason}")
             }
-            Err(_) => {}
+            Err(_) => tokio::time::sleep(pause).await,
         }
+        pause = LONGEST_PAUSE.min(pause * 2);
     }
 }
 

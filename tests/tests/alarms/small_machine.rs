@@ -54,6 +54,7 @@ async fn export(server: &Server, service: u64, second: u64) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "tier slow"]
 async fn fifty_requests_a_second_need_less_than_512_mb() -> Result<()> {
     let seconds: u64 = std::env::var("LOAD_SECONDS").map_or(Ok(30), |seconds| seconds.parse())?;
     let world = World::new().await?;

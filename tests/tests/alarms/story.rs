@@ -9,6 +9,7 @@ use bonghwa_testkit::Program;
 use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "tier peers"]
 async fn through_a_collector_that_was_set_up_for_loki_tempo_and_prometheus() -> Result<()> {
     let (world, otlp, exporter) = (
         World::new().await?,
@@ -63,6 +64,7 @@ async fn through_a_collector_that_was_set_up_for_loki_tempo_and_prometheus() -> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "tier peers"]
 async fn straight_from_the_agent() -> Result<()> {
     let world = World::new().await?;
     let (mut server, _host) = start(&world, "push_up: { min_silence: 6s }", &[]).await?;

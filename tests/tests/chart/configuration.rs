@@ -15,6 +15,7 @@ use super::render::{self, Rendered};
 const MOUNTED: &str = "/etc/bonghwa/";
 
 #[test]
+#[ignore = "tier peers"]
 fn the_binary_takes_what_pods_start_with() -> Result<()> {
     let mut checked = BTreeSet::new();
     for (case, rendered) in render::all()? {
@@ -169,6 +170,7 @@ fn expand(text: &str, environment: &BTreeMap<String, String>) -> Result<String> 
 
 /// A meta node finds itself in the list of peers by its advertised address.
 #[test]
+#[ignore = "tier peers"]
 fn meta_nodes_are_among_their_peers_and_others_join_them() -> Result<()> {
     for case in ["cluster", "cluster-zones", "cluster-keda"] {
         let rendered = render::render(case, "1.35.0", &[])?;
@@ -215,6 +217,7 @@ fn meta_nodes_are_among_their_peers_and_others_join_them() -> Result<()> {
 }
 
 #[test]
+#[ignore = "tier peers"]
 fn ingesters_know_their_zone() -> Result<()> {
     for (case, zones) in [
         ("cluster", &[][..]),

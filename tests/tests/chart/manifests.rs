@@ -12,6 +12,7 @@ use super::render::{self, CASES};
 const CUSTOM: [&str; 2] = ["ServiceMonitor", "ScaledObject"];
 
 #[test]
+#[ignore = "tier peers"]
 fn helm_lint_finds_nothing() -> Result<()> {
     let chart = render::chart().display().to_string();
     for (case, kubernetes) in CASES {
@@ -31,6 +32,7 @@ fn helm_lint_finds_nothing() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "tier peers"]
 async fn manifests_fit_kubernetes_from_1_30_to_the_newest() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let mut args = vec![];
@@ -50,6 +52,7 @@ async fn manifests_fit_kubernetes_from_1_30_to_the_newest() -> Result<()> {
 
 /// Verifies that the schema check itself is strict.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "tier peers"]
 async fn a_field_that_kubernetes_does_not_know_is_found() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let file = dir.path().join("wrong.yaml");
@@ -78,6 +81,7 @@ async fn a_field_that_kubernetes_does_not_know_is_found() -> Result<()> {
 /// service links, Kubernetes would set variables such as `BONGHWA_OTLP_PORT`, which the server
 /// rejects as unknown keys.
 #[test]
+#[ignore = "tier peers"]
 fn pods_are_locked_down() -> Result<()> {
     for (case, rendered) in render::all()? {
         for pod in rendered.pods() {
@@ -122,6 +126,7 @@ fn pods_are_locked_down() -> Result<()> {
 }
 
 #[test]
+#[ignore = "tier peers"]
 fn a_service_monitor_finds_each_pod_once() -> Result<()> {
     for case in ["single-s3", "cluster-zones"] {
         let rendered = render::render(case, "1.30.0", &[])?;
@@ -189,6 +194,7 @@ fn a_service_monitor_finds_each_pod_once() -> Result<()> {
 }
 
 #[test]
+#[ignore = "tier peers"]
 fn autoscalers_scale_what_exists_and_only_drained_ingesters_go() -> Result<()> {
     for (case, kind, least, most) in [
         (

@@ -7,6 +7,7 @@ use serde_json::Value;
 use super::render::{self, Pod, Rendered};
 
 #[test]
+#[ignore = "tier peers"]
 fn services_lead_to_ports_of_pods() -> Result<()> {
     for (case, rendered) in render::all()? {
         for service in rendered.of_kind("Service") {
@@ -53,6 +54,7 @@ fn selected<'a>(rendered: &'a Rendered, service: &Value) -> Vec<Pod<'a>> {
 }
 
 #[test]
+#[ignore = "tier peers"]
 fn policies_admit_what_services_name() -> Result<()> {
     for (case, rendered) in render::all()? {
         for service in rendered.of_kind("Service") {
@@ -115,6 +117,7 @@ fn admitted(rendered: &Rendered, pod: &Pod<'_>, port: u64) -> Vec<Peer> {
 }
 
 #[test]
+#[ignore = "tier peers"]
 fn an_egress_policy_still_allows_names_and_other_roles() -> Result<()> {
     let rendered = render::render("cluster-zones", "1.30.0", &[])?;
     let policy = rendered

@@ -10,6 +10,7 @@ use super::api::ApiServer;
 use super::render::{self, Rendered};
 
 #[test]
+#[ignore = "tier peers"]
 fn the_cluster_takes_over_the_addresses_of_the_single_node() -> Result<()> {
     let before = render::render("single-s3", "1.30.0", &[])?;
     let after = render::render("cluster", "1.30.0", &["--is-upgrade"])?;
@@ -38,6 +39,7 @@ fn the_cluster_takes_over_the_addresses_of_the_single_node() -> Result<()> {
 
 /// Selectors, claims and service names of workloads cannot be changed by an upgrade.
 #[test]
+#[ignore = "tier peers"]
 fn values_that_change_later_touch_no_fixed_field() -> Result<()> {
     let more = "image.tag=9.9.9,ingester.replicas=5,ingester.resources.limits.memory=8Gi,querier.replicas=4,\
                 tls.enabled=true,tls.existingSecret=x,config.telemetry.log=debug,replicationFactor=1";
@@ -72,6 +74,7 @@ fn values_that_change_later_touch_no_fixed_field() -> Result<()> {
 
 /// Pods restart only when their own settings change. Scaling must not restart them.
 #[test]
+#[ignore = "tier peers"]
 fn a_scale_in_restarts_nobody() -> Result<()> {
     let template = |replicas: &str| -> Result<Vec<Value>> {
         let set = format!("ingester.replicas={replicas}");
@@ -111,6 +114,7 @@ fn a_scale_in_restarts_nobody() -> Result<()> {
 /// A restart must never stop two replicas of a partition, or a quorum of meta nodes, at the same
 /// time.
 #[test]
+#[ignore = "tier peers"]
 fn restarts_and_evictions_go_one_by_one() -> Result<()> {
     for (case, strategy) in [("cluster", "RollingUpdate"), ("cluster-zones", "OnDelete")] {
         let rendered = render::render(case, "1.30.0", &[])?;
@@ -175,6 +179,7 @@ fn restarts_and_evictions_go_one_by_one() -> Result<()> {
 }
 
 #[test]
+#[ignore = "tier peers"]
 fn an_upgrade_that_would_lose_nodes_is_refused() -> Result<()> {
     let (meta, ingester) = (
         ("bonghwa-meta", "meta", 3),
@@ -222,6 +227,7 @@ fn an_upgrade_that_would_lose_nodes_is_refused() -> Result<()> {
 }
 
 #[test]
+#[ignore = "tier peers"]
 fn turning_autoscaling_on_keeps_the_pods_that_run() -> Result<()> {
     let runs = [
         ("bonghwa-ingester", "ingester", 7),

@@ -6,6 +6,7 @@ use anyhow::{Result, ensure};
 use super::render;
 
 #[test]
+#[ignore = "tier peers"]
 fn values_that_cannot_work_are_refused() -> Result<()> {
     for (case, set, expected) in [
         // The schema rejects unknown names, wrong types and values out of range.
@@ -171,6 +172,7 @@ fn values_that_cannot_work_are_refused() -> Result<()> {
 }
 
 #[test]
+#[ignore = "tier peers"]
 fn a_kubernetes_that_is_too_old_is_refused() -> Result<()> {
     let complaint = render::try_render("single", "1.29.0", &[])?
         .err()

@@ -13,6 +13,7 @@ use super::{LONG, send};
 const HTTP2: &str = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "tier slow"]
 async fn idle_connections_do_not_stop_a_node_with_128_files() -> Result<()> {
     let (mut node, oracle) = (Node::new("small", "all")?, Oracle::default());
     let server = std::mem::replace(&mut node.program, "prlimit".into());

@@ -39,6 +39,7 @@ async fn compact(server: &Server) -> Result<()> {
 
 /// The scenarios spend most of their time waiting, so they run concurrently.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "tier slow"]
 async fn queries_and_compactions_outlast_a_bad_store() -> Result<()> {
     tokio::try_join!(throttled(), slow_uploads(), cut_connections(), gone()).map(drop)
 }

@@ -23,6 +23,7 @@ fn outage() -> Duration {
 
 /// The scenarios spend most of their time waiting, so they run concurrently.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "tier peers"]
 async fn no_record_is_missing_after_a_fault() -> Result<()> {
     tokio::try_join!(
         backlog_of_prometheus(),

@@ -9,6 +9,7 @@ use bonghwa_testkit::{Load, Oracle, seed, tools};
 use super::{acks, eventually, send, three_nodes};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "tier slow"]
 async fn a_rolling_upgrade_loses_nothing() -> Result<()> {
     let (seed, oracle, objects) = (
         seed::draw("upgrade"),

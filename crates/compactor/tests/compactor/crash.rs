@@ -137,11 +137,13 @@ fn nothing_is_lost_by_a_step_that_fails() {
 }
 
 #[test]
+#[ignore = "tier slow"]
 fn nothing_is_lost_by_an_answer_that_is_lost() {
     crash_everywhere(true, false);
 }
 
 #[test]
+#[ignore = "tier slow"]
 fn nothing_comes_back_by_a_step_that_fails() {
     crash_everywhere(false, true);
 }

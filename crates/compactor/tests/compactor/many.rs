@@ -98,6 +98,7 @@ async fn sums(world: &World) -> BTreeMap<String, (usize, u64)> {
 }
 
 #[tokio::test]
+#[ignore = "tier slow"]
 async fn a_week_of_two_hundred_tenants() {
     let mut world = World::new().await;
     for flush in 0..FLUSHES {

@@ -12,8 +12,13 @@ use super::literal::unquote;
 pub const MAX_DEPTH: usize = 250;
 /// The maximum number of binary operators. A chain looks flat, but each operator deepens the tree.
 pub const MAX_OPERATORS: usize = 5_000;
-/// The stack size that a thread needs to process any accepted query.
-pub const STACK_BYTES: usize = 32 << 20;
+/// The stack size that a thread needs to process any accepted query. Unoptimised code has larger
+/// stack frames.
+pub const STACK_BYTES: usize = if cfg!(debug_assertions) {
+    256 << 20
+} else {
+    32 << 20
+};
 
 /// Keywords that are not allowed as a metric name at the start of an expression.
 const RESERVED: [&str; 6] = [
