@@ -28,7 +28,7 @@ use crate::sql::{session, statement};
 use crate::storage::leaderless::Leaderless;
 use crate::storage::plan::Source;
 use crate::storage::view::View;
-use crate::{Mixed, QueryError, trace};
+use crate::{Arrivals, Mixed, QueryError, trace};
 
 /// Query limits and cache sizes.
 #[derive(Clone, Debug)]
@@ -233,6 +233,26 @@ impl Engine {
         query: &'a str,
         mixed: Mixed,
     ) -> BoxFuture<'a, Result<SqlAnswer, QueryError>> {
+        self.start_sql(tenants, query, mixed, None)
+    }
+
+    /// Like `sql`, but the tables have only the given rows of these tenants.
+    pub fn sql_over<'a>(
+        self: &'a Arc<Self>,
+        tenants: &TenantSet,
+        rows: &Arrivals,
+        query: &'a str,
+    ) -> BoxFuture<'a, Result<SqlAnswer, QueryError>> {
+        self.start_sql(tenants, query, Mixed::AsText, Some(rows.views.clone()))
+    }
+
+    fn start_sql<'a>(
+        self: &'a Arc<Self>,
+        tenants: &TenantSet,
+        query: &'a str,
+        mixed: Mixed,
+        views: Option<Views>,
+    ) -> BoxFuture<'a, Result<SqlAnswer, QueryError>> {
         let tenants = tenants.clone();
         Box::pin(async move {
             let statement = statement::parse(query)?;
@@ -241,9 +261,10 @@ impl Engine {
             let plan: Plan = Box::new(move |lifetime| {
                 let (engine, tenants, statement) = (engine.clone(), of.clone(), statement.clone());
                 let left_out = left_out.clone();
+                let views = views.clone();
                 Box::pin(async move {
                     engine
-                        .execute(&tenants, statement, mixed, &lifetime, &left_out)
+                        .execute(&tenants, statement, mixed, views, &lifetime, &left_out)
                         .await
                 })
             });

@@ -1,30 +1,15 @@
-//! A live tail. It remembers its position in the log of each partition, and asks the leaders for
-//! the rows after it. So it sees each line once, whatever the line's time is, and across changes of
-//! the leader.
+//! A live tail: it searches the lines that [arrived](crate::storage::arrivals) since its last poll.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bonghwa_cluster::seam;
 use bonghwa_logql::{Line, Wanted};
-use bonghwa_model::{Signal, TenantId, TenantSet};
-use bonghwa_protocol::{RpcError, RpcErrorKind, v1};
-use futures::future::{BoxFuture, join_all};
+use bonghwa_model::{Signal, TenantSet};
+use futures::future::BoxFuture;
 
 use super::counts::{CountBy, CountsQuery};
 use super::lines::LinesQuery;
-use crate::engine::Views;
-use crate::storage::view::{Tail, View};
-use crate::{Engine, QueryError};
-
-/// How long a live tail waits for a partition's leader. A slower leader is asked again in the next
-/// poll.
-const PATIENCE: Duration = Duration::from_secs(1);
-
-/// How far a live tail has read the log of each partition, for each tenant.
-#[derive(Clone, Default)]
-pub struct Positions(BTreeMap<(TenantId, String), u64>);
+use crate::{Engine, Positions, QueryError};
 
 /// The result of one poll of a live tail.
 #[derive(Default)]
@@ -55,29 +40,17 @@ impl Engine {
             move |engine, tenants, _, lifetime| {
                 let (query, after, mut round) = (query.clone(), after.clone(), Round::default());
                 Box::pin(async move {
-                    let catalog = engine.cluster.current();
-                    let partitions = Vec::from_iter(
-                        catalog
-                            .partitions(Signal::Logs)
-                            .map(|p| (p.name.clone(), p.watermark)),
-                    );
-                    let mut views = Views::new();
-                    if let Some(after) = &after {
-                        for tenant in tenants.iter() {
-                            let view = engine
-                                .new_rows(tenant, &partitions, after, &mut round)
-                                .await;
-                            views.push((
-                                engine.source(tenant),
-                                [(Signal::Logs, Arc::new(view))].into(),
-                            ));
+                    let arrivals = match &after {
+                        Some(after) => engine.arrivals_after(&tenants, Signal::Logs, after).await,
+                        None => {
+                            engine
+                                .all_arrivals(&tenants, Signal::Logs, &lifetime)
+                                .await?
                         }
-                    } else {
-                        views = engine
-                            .views(&tenants, &[Signal::Logs].into(), &lifetime)
-                            .await?;
-                        round.positions = Positions::after(&views, &partitions);
-                    }
+                    };
+                    let views = arrivals.views;
+                    round.positions = arrivals.positions;
+                    round.has_gap = arrivals.has_gap;
                     round.lines = engine.lines_in(&views, query.clone(), &lifetime).await?.0;
                     if after.is_some() && round.lines.len() == query.limit {
                         let (
@@ -109,94 +82,5 @@ impl Engine {
             },
         );
         Box::pin(async { Ok(round.await?.answer) })
-    }
-
-    /// Returns a view of a tenant's rows after the given log positions. `partitions` lists
-    /// partition names and watermarks.
-    async fn new_rows(
-        &self,
-        tenant: &TenantId,
-        partitions: &[(String, u64)],
-        after: &Positions,
-        round: &mut Round,
-    ) -> View {
-        let asked = partitions.iter().map(|(partition, _)| async move {
-            let watermark = after
-                .0
-                .get(&(tenant.clone(), partition.clone()))
-                .copied()
-                .unwrap_or(0);
-            let (partition, tenant) = (partition.clone(), tenant.to_string());
-            let asking = async {
-                let leader = self.directory.leader_of(&partition)?;
-                let request = v1::DescribeTailRequest {
-                    partition,
-                    tenant,
-                    watermark,
-                    is_live: true,
-                };
-                Ok::<_, RpcError>((leader.describe_tail(request).await?, leader))
-            };
-            (watermark, seam::timeout(PATIENCE, asking).await)
-        });
-        let mut view = View::empty(Signal::Logs);
-        for ((partition, flushed), (watermark, answer)) in
-            partitions.iter().zip(join_all(asked).await)
-        {
-            let reached = match answer {
-                Ok(Ok((v1::DescribeTailResponse { through, rows }, leader))) => {
-                    let partition = partition.clone();
-                    view.tails.extend(rows.map(|rows| {
-                        Arc::new(Tail {
-                            partition,
-                            watermark,
-                            through,
-                            rows,
-                            leader,
-                        })
-                    }));
-                    through
-                }
-                Ok(Err(error)) if error.kind == RpcErrorKind::StaleWatermark => {
-                    round.has_gap = true;
-                    *flushed
-                }
-                _ => watermark,
-            };
-            round
-                .positions
-                .0
-                .insert((tenant.clone(), partition.clone()), reached.max(watermark));
-        }
-        view
-    }
-}
-
-impl Positions {
-    /// Returns how far the views reach in each partition's log. The given watermarks are only lower
-    /// bounds.
-    fn after(views: &Views, watermarks: &[(String, u64)]) -> Self {
-        let mut positions = Positions::default();
-        for (source, view) in views
-            .iter()
-            .filter_map(|(source, views)| Some((source, views.get(&Signal::Logs)?)))
-        {
-            let blocks = view
-                .blocks
-                .iter()
-                .map(|block| (block.block().partition.clone(), block.block().to));
-            let tails = view
-                .tails
-                .iter()
-                .map(|tail| (tail.partition.clone(), tail.through));
-            for (partition, end) in watermarks.iter().cloned().chain(blocks).chain(tails) {
-                let position = positions
-                    .0
-                    .entry((source.tenant.clone(), partition))
-                    .or_default();
-                *position = end.max(*position);
-            }
-        }
-        positions
     }
 }

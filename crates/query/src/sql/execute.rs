@@ -66,6 +66,7 @@ impl Engine {
         tenants: &TenantSet,
         mut statement: Statement,
         mixed: Mixed,
+        views: Option<Views>,
         lifetime: &Arc<Lifetime>,
         missing: &Missing,
     ) -> Result<SendableRecordBatchStream, QueryError> {
@@ -73,7 +74,10 @@ impl Engine {
             .as_deref()
             .map(Mentions::of)
             .unwrap_or_default();
-        let views = self.views(tenants, &mentions.signals, lifetime).await?;
+        let views = match views {
+            Some(views) => views,
+            None => self.views(tenants, &mentions.signals, lifetime).await?,
+        };
         missing.note(&views);
         let query = Query {
             engine: self,

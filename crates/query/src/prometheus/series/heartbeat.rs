@@ -27,7 +27,7 @@ const MOST_SILENCE: i64 = 300_000;
 const MOST_APART: i64 = 60_000;
 
 /// The rules for when a push client counts as down.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct PushUp {
     /// Whether silent instances are reported as down.
     pub enabled: bool,
@@ -45,6 +45,24 @@ impl Default for PushUp {
             forget_after: Duration::from_secs(3600),
         }
     }
+}
+
+impl PushUp {
+    /// Returns how many milliseconds an instance must be silent to count as down. `beats` has the
+    /// times of its heartbeats, in order.
+    pub fn allowed_silence(&self, beats: &[i64]) -> i64 {
+        let mut rhythm = Rhythm::default();
+        beats.iter().for_each(|time| rhythm.beat(*time));
+        let min_silence = i64::try_from(self.min_silence.as_millis()).unwrap_or(i64::MAX);
+        down_after(rhythm.usual(), min_silence.max(ONE))
+    }
+}
+
+/// Returns how long an instance with this usual interval must be silent to count as down.
+fn down_after(usual: i64, min_silence: i64) -> i64 {
+    let patience = usual.saturating_mul(3).min(MOST_SILENCE).max(min_silence);
+    // A late heartbeat does not yet count as silence.
+    patience.max(usual.saturating_add(usual / 2))
 }
 
 /// The time range and settings with which one read detects silent instances.
@@ -124,7 +142,7 @@ impl Heartbeats {
     fn silence(&self, found: &mut Found, last: i64, until: i64, usual: i64) {
         let gone = last.saturating_add(self.forget_after);
         let apart = usual.clamp(ONE, MOST_APART);
-        let down = last.saturating_add(self.down_after(usual));
+        let down = last.saturating_add(down_after(usual, self.min_silence));
         // Skip the zeros before the range.
         let passed = self.asked.0.saturating_sub(down).max(0) / apart;
         let mut time = down.saturating_add(passed.saturating_mul(apart));
@@ -135,16 +153,6 @@ impl Heartbeats {
         if gone <= until {
             self.put(found, gone, STALE);
         }
-    }
-
-    /// Returns how long an instance with this usual interval must be silent to count as down.
-    fn down_after(&self, usual: i64) -> i64 {
-        let patience = usual
-            .saturating_mul(3)
-            .min(MOST_SILENCE)
-            .max(self.min_silence);
-        // A late heartbeat does not yet count as silence.
-        patience.max(usual.saturating_add(usual / 2))
     }
 
     fn put(&self, found: &mut Found, time: i64, value: f64) {
