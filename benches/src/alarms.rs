@@ -22,7 +22,7 @@ pub async fn run(options: &Options) -> Result<()> {
     process::pin_sender()?;
     let divisor = if options.quick { 20 } else { 1 };
     let results =
-        json!({ "latency": latency(200 / divisor).await?, "rules": rules(5000 / divisor).await? });
+        json!({ "latency": latency(160 / divisor).await?, "rules": rules(5000 / divisor).await? });
     println!("{results:#}");
     report::write(options, "alarms", &results)
 }
@@ -38,43 +38,53 @@ async fn post(server: &Bonghwa, path: &str, body: &Value) -> Result<()> {
     Ok(())
 }
 
-/// In each run, a new service logs its first error. Each service has its own chat, so that
-/// Telegram's rate limits delay no run.
+/// One service logs 100 known errors a second. In each run, it also logs a new kind of error.
 async fn latency(runs: usize) -> Result<Value> {
-    let (chat, file) = (Provider::start().await?, tempfile::NamedTempFile::new()?);
-    let route = |n| json!({ "match": { "service": n }, "receiver": n });
-    let receiver = |n| json!({ "name": n, "telegram_configs": [{ "chat_id": n, "bot_token": TOKEN, "api_url": chat.url }] });
-    let route = json!({ "receiver": 1, "group_wait": "0s", "routes": Vec::from_iter((1..=runs).map(route)) });
-    std::fs::write(
-        &file,
-        json!({ "route": route, "receivers": Vec::from_iter((1..=runs).map(receiver)) })
-            .to_string(),
-    )?;
-    let server = Bonghwa::start_with(
-        SERVER,
-        &json!({ "ruler": { "alertmanager_config": file.path() } }).to_string(),
-    )
-    .await?;
-    let mut acked = Vec::new();
-    for n in 1..=runs {
-        // The rule is evaluated once per second. This pause spreads the errors evenly over that
-        // second.
-        tokio::time::sleep(Duration::from_millis(373)).await;
-        let stream = json!({ "stream": { "service": n }, "values": [[Generator::now(), "ERROR the payment failed"]] });
-        post(&server, "loki/api/v1/push", &json!({ "streams": [stream] })).await?;
-        acked.push(Instant::now());
-    }
-    let mut seconds = Vec::new();
-    for (n, acked) in (1..).zip(acked) {
-        seconds.push(
-            (chat
-                .gets("a message", |call| call.body["chat_id"] == n)
-                .await?
-                .at
-                - acked)
-                .as_secs_f64(),
-        );
-    }
+    let chat = Provider::start().await?;
+    let token = tempfile::NamedTempFile::new()?;
+    std::fs::write(&token, TOKEN)?;
+    let telegram = json!({ "bot_token_file": token.path(), "chat_id": 7, "api_url": chat.url });
+    let config = json!({ "ruler": { "telegram": telegram } });
+    let server = Bonghwa::start_with(SERVER, &config.to_string()).await?;
+
+    let log = async |lines: Vec<String>| {
+        let values = Vec::from_iter(lines.iter().map(|line| json!([Generator::now(), line])));
+        let stream =
+            json!({ "stream": { "service": "orders", "level": "error" }, "values": values });
+        post(&server, "loki/api/v1/push", &json!({ "streams": [stream] })).await
+    };
+    let known = async {
+        let mut pace = tokio::time::interval(Duration::from_millis(100));
+        loop {
+            pace.tick().await;
+            log(Vec::from_iter(
+                (0..10).map(|n| format!("coupon {n} has expired")),
+            ))
+            .await?;
+        }
+    };
+    let new = async {
+        chat.shows(&["coupon"]).await?;
+        let mut seconds = Vec::new();
+        for run in 0..runs {
+            // The pause keeps Telegram's rate limit out of the result. It varies, so that the runs
+            // spread over the second between two checks.
+            tokio::time::sleep(Duration::from_millis(1200 + run as u64 * 373 % 1000)).await;
+            // Numbers in a line do not make a new kind of error, but letters do.
+            let name =
+                String::from_iter(run.to_string().bytes().map(|digit| char::from(digit + 49)));
+            let line = format!("the {name} database is unreachable");
+            log(vec![line.clone()]).await?;
+            let acked = Instant::now();
+            seconds.push((chat.shows(&[&line]).await?.at - acked).as_secs_f64());
+        }
+        anyhow::Ok(seconds)
+    };
+    let mut seconds = tokio::select! {
+        failed = known => failed,
+        seconds = new => seconds,
+    }?;
+
     seconds.sort_by(f64::total_cmp);
     Ok(
         json!({ "runs": runs, "p50_seconds": seconds[runs / 2], "p99_seconds": seconds[runs * 99 / 100] }),

@@ -377,7 +377,11 @@ const ALARMS: &[(&[&str], &[Tried])] = &[
             (Method::POST, "/silences/{id}", 404),
             (Method::GET, "/alerts/{id}", 404),
             (Method::GET, "/alerts/{id}/silence", 404),
+            (Method::POST, "/alerts/{id}/decide", 404),
             (Method::GET, "/runbooks/{name}", 404),
+            (Method::GET, "/api/v1/errors", 200),
+            (Method::GET, "/api/v1/errors/{id}", 404),
+            (Method::POST, "/api/v1/errors/{id}", 400),
         ],
     ),
 ];

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use chrono::{DateTime, SecondsFormat};
 use serde::{Deserialize, Serialize};
 
+use crate::Locale;
+
 /// Labels or annotations, by name.
 pub type Labels = BTreeMap<String, String>;
 
@@ -14,14 +16,28 @@ pub mod annotation {
     pub const TITLE: &str = "title";
     /// The URL of the alert's runbook.
     pub const RUNBOOK: &str = "runbook_url";
-    /// `errors` or `latency`: asks the ruler to add the annotations below.
+    /// `errors`, `failures` or `latency`: asks the ruler for an example and a likely cause.
     pub const INVESTIGATE: &str = "investigate";
-    /// The newest error log line.
+    /// An error log line.
     pub const LOG_LINE: &str = "log_line";
-    /// A sentence that says when similar log lines first appeared.
+    /// The type and the message of that error's root cause.
+    pub const EXCEPTION: &str = "exception";
+    /// The application's top frame in that error's stack.
+    pub const FRAME: &str = "frame";
+    /// A sentence that says when that error first appeared.
     pub const LOG_HISTORY: &str = "log_history";
-    /// The trace id of the newest error log line, or of a slow request.
+    /// The trace id of that error, or of a failed or slow request.
     pub const TRACE_ID: &str = "trace_id";
+    /// When the problem began, in RFC 3339. That may be well before the alert.
+    pub const BEGAN_AT: &str = "began_at";
+    /// The instance that was heard last.
+    pub const INSTANCE: &str = "last_instance";
+    /// Replaces the summary once the alert has ended.
+    pub const RESOLVED_SUMMARY: &str = "resolved_summary";
+    /// The same, for an alert that has ended although its problem may go on.
+    pub const CLOSED_SUMMARY: &str = "closed_summary";
+    /// If present, `repeat_interval` does not apply to the alert.
+    pub const NO_REPEAT: &str = "no_repeat";
     /// The likely causes, one on each line.
     pub const CAUSE: &str = "cause";
 }
@@ -52,6 +68,8 @@ pub struct Alert {
     pub ends_at: Option<i64>,
     /// The time since which only `keep_firing_for` keeps the alert firing.
     pub keep_firing_since: Option<i64>,
+    /// How long no ruler evaluated the alert while it was pending. `for` does not count this time.
+    pub unwatched: i64,
     /// When this state was stored.
     pub updated_at: i64,
     /// The link that the alert's sender provided.
@@ -93,6 +111,30 @@ impl Alert {
             .into_iter()
             .map(|name| self.annotation(name));
         texts.find(|text| !text.is_empty()).unwrap_or_default()
+    }
+
+    /// Returns the sentence that describes an alert that has ended.
+    pub fn last_summary(&self, locale: Locale) -> String {
+        let mut own = [annotation::CLOSED_SUMMARY, annotation::RESOLVED_SUMMARY].into_iter();
+        match (
+            own.find_map(|name| self.annotations.get(name)),
+            self.summary(),
+        ) {
+            (Some(own), _) => own.clone(),
+            (None, "") => String::new(),
+            (None, failure) => format!("{}{failure}", locale.pick("Was: ", "발생 당시: ")),
+        }
+    }
+
+    /// Returns whether the alert has ended although its problem may go on.
+    pub fn is_closed(&self) -> bool {
+        self.ends_at.is_some() && self.annotations.contains_key(annotation::CLOSED_SUMMARY)
+    }
+
+    /// Returns when the problem began, or else when the alert became pending.
+    pub fn began_at(&self) -> i64 {
+        let given = DateTime::parse_from_rfc3339(self.annotation(annotation::BEGAN_AT));
+        given.map_or(self.active_at, |time| time.timestamp_millis())
     }
 
     /// Returns the alert's `service.name`, or an empty string. A job is `namespace/name` if the

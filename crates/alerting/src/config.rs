@@ -77,8 +77,17 @@ impl Config {
     /// named `telegram`.
     pub fn telegram(token_file: &Path, chat_id: &str, api_url: &str) -> Result<Self, String> {
         let chat = json!({ "bot_token_file": token_file.to_string_lossy(), "chat_id": chat_id, "api_url": api_url });
+        // Each kind of error gets a message of its own, so that it waits for no other.
+        let group_by = [
+            "alertname",
+            "service",
+            "environment",
+            "cluster",
+            "service_namespace",
+            "error_group",
+        ];
         let file = json!({
-            "route": { "receiver": "telegram", "group_by": ["alertname", "service"], "group_wait": "0s", "group_interval": "5s" },
+            "route": { "receiver": "telegram", "group_by": group_by, "group_wait": "0s", "group_interval": "5s" },
             "receivers": [{ "name": "telegram", "telegram_configs": [chat] }],
         });
         let mut config = Self::parse(&file.to_string(), Origin::Directory(Path::new("")))?;

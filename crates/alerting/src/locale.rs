@@ -55,6 +55,35 @@ impl Locale {
         .to_string()
     }
 
+    /// Formats milliseconds as `60 s`, `12 min` or `2 h 5 min`.
+    pub fn duration(&self, millis: i64) -> String {
+        let [second, minute, hour] = self.pick([" s", " min", " h"], ["초", "분", "시간"]);
+        let seconds = millis.max(0) / 1000;
+        match (seconds / 3600, seconds / 60 % 60) {
+            _ if seconds < 120 => format!("{seconds}{second}"),
+            (0, minutes) => format!("{minutes}{minute}"),
+            (hours, 0) => format!("{hours}{hour}"),
+            (hours, minutes) => format!("{hours}{hour} {minutes}{minute}"),
+        }
+    }
+
+    /// Translates the usual values of the label `severity`.
+    pub fn severity<'a>(&self, severity: &'a str) -> &'a str {
+        let korean = match severity {
+            "critical" => "심각",
+            "error" => "오류",
+            "warning" => "경고",
+            "info" => "정보",
+            other => other,
+        };
+        self.pick(severity, korean)
+    }
+
+    /// Returns the words that introduce a cause.
+    pub fn likely_cause(&self) -> &'static str {
+        self.pick("Likely cause:", "추정 원인:")
+    }
+
     /// Formats a period as `since 14:02 KST`, or with its start and end if it is over.
     pub fn period(&self, start: i64, end: Option<i64>, now: i64) -> String {
         let start = self.time(start, now);

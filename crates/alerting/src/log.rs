@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Alert, Posted, Route};
+use crate::{Alert, Posted, Route, annotation};
 
 /// How long a group waits after its receiver refused it, in milliseconds.
 const AFTER_REFUSAL: i64 = 60_000;
@@ -98,7 +98,10 @@ impl Log {
             .copied()
             .collect();
         self.owed = &(&self.owed & &resolved) | &(&firing - &self.announced);
-        let repeats = !firing.is_empty() && now - self.sent_at >= route.repeat_interval;
+        let may_repeat = |member: &Member<'_>| {
+            !member.resolved && !member.alert.annotations.contains_key(annotation::NO_REPEAT)
+        };
+        let repeats = members.iter().any(may_repeat) && now - self.sent_at >= route.repeat_interval;
         let due = repeats || !self.owed.is_empty() || !self.announced.is_disjoint(&resolved);
         self.due = due.then(|| self.due.unwrap_or(now));
     }
@@ -203,6 +206,24 @@ mod tests {
             }
         };
         (10..).step_by(10).zip(states.chars()).map(flush).collect()
+    }
+
+    #[test]
+    fn a_dripping_error_is_not_repeated() {
+        let mut alert = Alert::default();
+        alert
+            .annotations
+            .insert(annotation::NO_REPEAT.into(), "true".into());
+        let members = [Member {
+            alert: &alert,
+            fingerprint: alert.fingerprint(),
+            resolved: false,
+        }];
+        let mut log = Log::default();
+        log.sent(std::slice::from_ref(&alert), None, 0);
+
+        log.flush(&members, &[], &Route::default(), true, i64::MAX);
+        assert_eq!(log.due, None);
     }
 
     #[test]

@@ -6,6 +6,15 @@ use crate::{Alert, Notification, annotation};
 
 /// More alerts than this are hard to read on a phone.
 const MAX_ALERTS: usize = 10;
+/// The labels that the heading or the summary already expresses.
+const HIDDEN_LABELS: [&str; 6] = [
+    "alertname",
+    "severity",
+    "tenant",
+    "error_group",
+    "surge",
+    "overflow",
+];
 
 /// How a provider marks text up.
 #[derive(Clone, Copy)]
@@ -87,7 +96,7 @@ pub fn clip(text: &str, most: usize) -> String {
 impl Notification {
     /// Builds the message, with about `budget` visible characters at most. Labels are dropped
     /// first, then whole alerts. The first alert always stays: without its labels it takes less
-    /// than 2,000.
+    /// than about 2,000.
     pub(crate) fn message(&self, markup: Markup, budget: usize) -> String {
         let all = self.alerts.len().min(MAX_ALERTS);
         let mut layouts = [(all, true)]
@@ -146,9 +155,12 @@ impl Notification {
                 "🔴",
                 joined([
                     locale.pick("FIRING", "발생").into(),
-                    clip(first.label("severity"), 20),
+                    clip(locale.severity(first.label("severity")), 20),
                 ]),
             ),
+            None if self.alerts.iter().any(Alert::is_closed) => {
+                ("⚪", locale.pick("CLOSED", "종료").into())
+            }
             None => ("✅", locale.pick("RESOLVED", "해결").into()),
         };
         let counts = [
@@ -180,11 +192,18 @@ impl Notification {
         let marked = |marks, text: &str, most| {
             (!text.is_empty()).then(|| markup.within(marks, &clip(text.trim(), most)))
         };
-        let ended = (alert.ends_at.is_some() && self.firing() > 0).then(|| "✅".to_owned());
+        let locale = self.site.locale;
+        let sign = if alert.is_closed() { "⚪" } else { "✅" };
+        let ended = (alert.ends_at.is_some() && self.firing() > 0).then(|| sign.to_owned());
+        let mut shown = BTreeSet::from([alert.service()]);
         let others = alert.labels.iter().filter(|(name, value)| {
-            labels
-                && !matches!(name.as_str(), "alertname" | "severity" | "tenant")
-                && *value != alert.service()
+            let is_service =
+                name.ends_with("job") && value.rsplit('/').next() == Some(alert.service());
+            // Without its environment, a message would not say which service it means.
+            (labels || *name == "environment")
+                && !HIDDEN_LABELS.contains(&name.as_str())
+                && !is_service
+                && shown.insert(value)
         });
         let subject = [
             ended,
@@ -202,22 +221,32 @@ impl Notification {
                 60,
             )),
         ];
+        let summary = match alert.ends_at {
+            Some(_) => alert.last_summary(locale),
+            None => alert.summary().to_owned(),
+        };
         let mut lines = vec![
             joined(subject.into_iter().flatten()),
-            escaped(alert.summary(), 300),
+            escaped(&summary, 300),
         ];
+
         lines.extend(marked(
             markup.code,
             alert.annotation(annotation::LOG_LINE),
-            400,
+            300,
         ));
-        lines.push(escaped(alert.annotation(annotation::LOG_HISTORY), 80));
+        lines.extend(marked(
+            markup.code,
+            alert.annotation(annotation::EXCEPTION),
+            250,
+        ));
+        let frame = alert.annotations.get(annotation::FRAME);
+        lines.extend(frame.map(|frame| format!("at {}", escaped(frame, 120))));
+        lines.push(escaped(alert.annotation(annotation::LOG_HISTORY), 60));
+
+        let causes = alert.annotation(annotation::CAUSE).lines().take(3);
         lines.extend(
-            alert
-                .annotation(annotation::CAUSE)
-                .lines()
-                .take(3)
-                .map(|cause| format!("🔎 {}", escaped(cause, 200))),
+            causes.map(|cause| format!("🔎 {} {}", locale.likely_cause(), escaped(cause, 170))),
         );
         lines.extend(
             alert

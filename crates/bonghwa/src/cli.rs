@@ -53,6 +53,8 @@ enum Command {
     /// List or silence alerts, or send a test alert to a receiver.
     #[command(subcommand)]
     Alert(commands::alert::AlertCommand),
+    /// List the error groups, or resolve, ignore or reopen one.
+    Errors(commands::errors::ErrorsArgs),
 }
 
 #[derive(Subcommand)]
@@ -284,6 +286,7 @@ pub fn run(cli: Cli) -> Result<()> {
         },
         Command::Rules(command) => runtime()?.block_on(commands::rules::run(command)),
         Command::Alert(command) => runtime()?.block_on(commands::alert::run(command)),
+        Command::Errors(args) => runtime()?.block_on(commands::errors::run(args)),
         Command::Ring(args) => runtime()?.block_on(commands::ring::run(args)),
         Command::Block(BlockCommand::Inspect { file }) => {
             runtime()?.block_on(commands::block::inspect(&file))

@@ -2,9 +2,10 @@
 //!
 //! [`Query::parse`] gives a [`Selector`] or a [`Metric`]. A selector's [`Pipeline`] filters and
 //! changes one [`Line`] at a time. A metric compiles to a plan of `timeseries`, and each of its
-//! [`Range`]s turns lines into [`Samples`].
+//! [`Range`]s turns lines into [`Samples`]. [`errors`] tells which lines report the same error.
 
 mod compile;
+pub mod errors;
 mod fields;
 mod filter;
 pub mod json;

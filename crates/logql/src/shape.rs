@@ -19,24 +19,23 @@ static VARIABLE: LazyLock<Option<Regex>> =
 pub struct Shape<'a>(Vec<&'a str>);
 
 impl<'a> Shape<'a> {
-    /// Extracts the constant parts of a log line. Returns `None` if they are too short to recognize
-    /// the line.
-    pub fn of(text: &'a str) -> Option<Self> {
-        let parts: Vec<&str> = VARIABLE.as_ref()?.split(text.lines().next()?).collect();
-        (parts.concat().chars().filter(|c| c.is_alphabetic()).count() >= 4).then_some(Shape(parts))
+    /// Extracts the constant parts from the start of a text's first line.
+    pub fn of(text: &'a str) -> Self {
+        let start = &text[..text.floor_char_boundary(PATTERN_BYTES)];
+        let first = start.trim_start().lines().next().unwrap_or_default();
+        match VARIABLE.as_ref() {
+            Some(variable) => Shape(variable.split(first).collect()),
+            None => Shape(vec![first]),
+        }
     }
 
-    /// Returns a SQL LIKE pattern that matches lines which begin with these constant parts.
-    pub fn pattern(&self) -> String {
-        self.0
+    /// Returns the words of the constant parts. Lists of different lengths have the same words.
+    pub fn words(&self) -> impl Iterator<Item = &'a str> {
+        let words = self
+            .0
             .iter()
-            .map(|part| {
-                part.replace('\\', r"\\")
-                    .replace('%', r"\%")
-                    .replace('_', r"\_")
-                    + "%"
-            })
-            .collect()
+            .flat_map(|part| part.split(|c: char| !c.is_alphabetic()));
+        words.filter(|word| !word.is_empty())
     }
 
     /// Returns a pattern for LogQL's `|>` filter: the line with `<_>` in place of variable text,
@@ -73,13 +72,14 @@ mod tests {
     #[test]
     fn variable_parts_are_masked() {
         let shape =
-            Shape::of("can't bill 'Kim' a@b.c at 10.0.0.1:80, 5% of abcd-12ef: no_rate\n at x")
-                .unwrap();
+            Shape::of("can't bill 'Kim' a@b.c at 10.0.0.1:80, 5% of abcd-12ef: no_rate\n at x");
         assert_eq!(
             shape.shown(),
             "can't bill <id> <id> at <id>, <id>% of <id>: no_rate"
         );
-        assert_eq!(shape.pattern(), r"can't bill % % at %, %\% of %: no\_rate%");
-        assert!(Shape::of(r#"{"a": 1}"#).is_none());
+        assert_eq!(
+            Vec::from_iter(Shape::of("ids [1, 2] failed").words()),
+            ["ids", "failed"]
+        );
     }
 }

@@ -1,8 +1,8 @@
 //! Tracks one rule's alerts through the states pending, firing and ended, as Prometheus does.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
-use bonghwa_alerting::{Alert, Labels};
+use bonghwa_alerting::{Alert, Labels, annotation};
 
 /// The minimum time between writes that only update an alert's value or annotations, in
 /// milliseconds. They are limited because each write goes to every node.
@@ -43,6 +43,32 @@ impl Active {
         self.alerts.values().map(|(alert, _)| alert)
     }
 
+    /// Adds the last annotations, by alert id, to the alerts that an evaluation has not found.
+    pub fn annotate_missing(&mut self, found: &Found, endings: &HashMap<String, Labels>) {
+        for (labels, (alert, _)) in &mut self.alerts {
+            if let Some(ending) = endings
+                .get(&alert.id)
+                .filter(|_| !found.contains_key(labels))
+            {
+                alert.annotations.remove(annotation::CLOSED_SUMMARY);
+                alert.annotations.extend(ending.clone());
+            }
+        }
+    }
+
+    /// Takes the time since the last evaluation out of `for`, and returns the changed alerts.
+    pub fn skip_pause(&mut self, evaluated_at: i64, interval: i64, now: i64) -> Vec<Alert> {
+        let mut changed = Vec::new();
+        for (alert, _) in self.alerts.values_mut() {
+            let pause = now - evaluated_at.max(alert.updated_at) - interval;
+            if alert.fired_at.is_none() && pause > 0 {
+                alert.unwatched += pause;
+                changed.push(stamped(alert, now));
+            }
+        }
+        changed
+    }
+
     /// Applies the result of an evaluation, and returns the alerts that must be stored. A partial
     /// result never resolves an alert.
     pub fn update(&mut self, found: Found, partial: bool, timing: Timing, now: i64) -> Vec<Alert> {
@@ -69,7 +95,8 @@ impl Active {
                 .or_insert_with_key(|l| (Alert::new(l.clone(), now), false));
             *differs |= alert.value != value || alert.annotations != annotations;
             (alert.value, alert.annotations) = (value, annotations);
-            let fires = alert.fired_at.is_none() && now - alert.active_at >= timing.hold;
+            let fires =
+                alert.fired_at.is_none() && now - alert.active_at - alert.unwatched >= timing.hold;
             alert.fired_at = alert.fired_at.or(fires.then_some(now));
             if alert.keep_firing_since.take().is_some() || is_new || fires {
                 *differs = false;
@@ -105,6 +132,22 @@ fn stamped(alert: &mut Alert, now: i64) -> Alert {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_pause_does_not_count_for_a_pending_alert() {
+        let timing = Timing {
+            hold: 20,
+            keep_firing: 0,
+        };
+        let found = || Found::from([Default::default()]);
+        let mut active = Active::default();
+        active.update(found(), false, timing, 0);
+
+        let stored = active.skip_pause(5, 1, 26);
+        let mut active = Active::restore(stored.into_iter());
+        assert!(active.update(found(), false, timing, 39).is_empty());
+        assert!(active.update(found(), false, timing, 40)[0].is_firing(40));
+    }
 
     /// `x` is a result, `.` is an empty result, and `?` is a partial one. Each evaluation starts
     /// from the stored state.

@@ -6,13 +6,18 @@ use std::time::Duration;
 use arrow_array::Array;
 use arrow_cast::display::{ArrayFormatter, FormatOptions};
 use async_trait::async_trait;
+use bonghwa_alerting::Labels;
 use bonghwa_cluster::StoredTenants;
 use bonghwa_logql::Metric;
 use bonghwa_model::{Signal, TenantId, TenantSet};
 use bonghwa_promql::Query;
-use bonghwa_query::{Caching, Engine, QueryError};
+use bonghwa_query::{Arrivals, Caching, Engine, Positions, QueryError};
 use bonghwa_timeseries::{Params, Value};
 use futures::StreamExt;
+use serde_json::Value as Json;
+
+use crate::error::{Result, RulerError};
+use crate::rows::{Columns, Row};
 
 /// The memory limit for the rows of one SQL result, in bytes.
 const MAX_TABLE_BYTES: usize = 32 << 20;
@@ -36,7 +41,7 @@ pub(crate) trait Source: Send + Sync {
     async fn sql(&self, query: &str) -> Result<Rows, String>;
 }
 
-/// The result of a SQL query.
+/// The result of a user's SQL query.
 #[derive(Default)]
 pub(crate) struct Rows {
     /// The name of each column, and whether it holds numbers.
@@ -73,15 +78,48 @@ impl Data {
 }
 
 impl Reader {
-    /// Runs a built-in SQL query with `N` columns, and returns its rows.
-    pub async fn select<const N: usize>(&self, query: String) -> Result<Vec<[String; N]>, String> {
-        Ok(self
-            .sql(&query)
-            .await?
-            .rows
-            .into_iter()
-            .filter_map(|row| row.try_into().ok())
-            .collect())
+    /// Runs a built-in SQL query, and converts its rows.
+    pub async fn select<T: Send>(
+        &self,
+        query: &str,
+        mut convert: impl FnMut(Row<'_>) -> Result<T> + Send,
+    ) -> Result<Vec<T>> {
+        let mut values = Vec::new();
+        let mut collect = |row: Row<'_>| convert(row).map(|value| values.push(value));
+        self.each_row(query, None, &mut collect).await?;
+        Ok(values)
+    }
+
+    /// Streams the rows of a built-in SQL query. It reads the rows `over`, or else all rows.
+    /// Returns whether some data could not be reached.
+    pub async fn each_row(
+        &self,
+        query: &str,
+        over: Option<&Arrivals>,
+        each: &mut (dyn FnMut(Row<'_>) -> Result<()> + Send),
+    ) -> Result<bool> {
+        let engine = &self.data.engine;
+        let tenants = self.tenants(&Signal::ALL).map_err(RulerError::Rule)?;
+        let mut answer = match over {
+            Some(rows) => engine.sql_over(&tenants, rows, query).await?,
+            None => engine.sql(&tenants, query).await?,
+        };
+
+        while let Some(batch) = answer.stream.next().await {
+            let batch = batch.map_err(|error| QueryError::of_stream(&error))?;
+            let columns = Columns::of(&batch)?;
+            for index in 0..batch.num_rows() {
+                each(columns.row(index))?;
+                tokio::task::coop::consume_budget().await;
+            }
+        }
+        Ok(!answer.missing.is_empty())
+    }
+
+    /// Returns the rows that arrived after the positions, or else all rows.
+    pub async fn arrivals(&self, signal: Signal, after: Option<&Positions>) -> Result<Arrivals> {
+        let tenants = self.tenants(&[signal]).map_err(RulerError::Rule)?;
+        Ok(self.data.engine.arrivals(&tenants, signal, after).await?)
     }
 
     fn tenants(&self, signals: &[Signal]) -> Result<TenantSet, String> {
@@ -189,22 +227,18 @@ pub(crate) fn literal(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
 }
 
-/// Returns the SQL condition for the rows of a service in a period of Unix milliseconds. The end is
-/// exclusive.
-pub(crate) fn during(service: &str, column: &str, (from, to): (i64, i64)) -> String {
-    let [from, to] = [from, to].map(bonghwa_alerting::rfc3339);
-    format!(
-        "service_name = {} AND {column} >= '{from}' AND {column} < '{to}'",
-        literal(service)
-    )
+/// Returns the scalar attributes of a JSON column, as texts.
+pub(crate) fn scalars(json: &str) -> Labels {
+    // A column without attributes is NULL, which is no JSON object.
+    scalar_values(serde_json::from_str(json).unwrap_or_default())
 }
 
-/// Returns the SQL for a time in Unix milliseconds.
-pub(crate) fn millis(time: &str) -> String {
-    format!("CAST({time} AS BIGINT) / 1000000")
-}
-
-/// Parses a number from a SQL result. NULL becomes 0.
-pub(crate) fn number<T: std::str::FromStr + Default>(cell: &str) -> T {
-    cell.parse().unwrap_or_default()
+/// Returns the scalar values of a JSON object, as texts.
+pub(crate) fn scalar_values(object: serde_json::Map<String, Json>) -> Labels {
+    let text = |(key, value)| match value {
+        Json::String(text) => Some((key, text)),
+        Json::Bool(_) | Json::Number(_) => Some((key, value.to_string())),
+        _ => None,
+    };
+    object.into_iter().filter_map(text).collect()
 }

@@ -15,14 +15,21 @@ use tokio::sync::{Semaphore, watch};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::active::Active;
+use crate::data::Reader;
+use crate::error::{Result, RulerError};
 use crate::ruler::{Shared, WORK};
-use crate::rules::{Evaluation, GroupSpec, Rule};
-use crate::store::{ALERTS, GROUPS, STATUS, put_alert, room_for_alerts, tenant_of};
-use crate::{MINUTE, metrics, now, series};
+use crate::rules::{Evaluation, GroupSpec, Outcome, PACK_NAMESPACE, Provenance, Rule};
+use crate::store::{ALERTS, GROUPS, PACK, STATUS, put_alert, room_for_alerts, tenant_of};
+use crate::watch::{Check, Findings, Watcher};
+use crate::{MINUTE, Pack, metrics, now, series};
 
 /// The maximum number of rules that are evaluated at once. The engine's other permits stay free for
 /// users' queries.
 const CONCURRENT: usize = 8;
+/// While an alert is pending, the status is stored this often. It shows how long `for` has run.
+const PENDING_STATUS: i64 = 10_000;
+/// A check that is this many milliseconds late shows that the process was suspended.
+const SUSPENDED: i64 = 10_000;
 
 /// The result of a group's last evaluation. It is stored once a minute, and whenever a rule starts
 /// or stops failing.
@@ -68,6 +75,7 @@ pub(crate) async fn run(shared: Arc<Shared>, owned: watch::Receiver<Owned>) {
                 key: key.into(),
                 hash,
                 lease: WORK.lease(hash),
+                is_pack: group.namespace == PACK_NAMESPACE && group.provenance == Provenance::File,
                 spec: group.spec,
             };
             running.insert(key.into(), (stored.clone(), seam::spawn(runner.run())));
@@ -83,7 +91,15 @@ struct Runner {
     key: String,
     hash: u64,
     lease: String,
+    is_pack: bool,
     spec: GroupSpec,
+}
+
+/// The watcher of a built-in group. Times are Unix milliseconds.
+struct Watching {
+    watcher: Box<dyn Watcher>,
+    awake_since: i64,
+    checked_at: i64,
 }
 
 impl Runner {
@@ -93,21 +109,23 @@ impl Runner {
             let Err(error) = self.evaluate_forever().await;
             tracing::warn!(
                 group = self.spec.name,
-                error,
+                %error,
                 "a rule group starts again from its stored state"
             );
             seam::sleep(Duration::from_secs(1)).await;
         }
     }
 
-    async fn evaluate_forever(&self) -> Result<Infallible, String> {
+    /// Returns the evaluation interval in milliseconds.
+    fn interval(&self) -> i64 {
+        let common = self.shared.options.interval.as_millis() as i64;
+        self.spec.interval.map_or(common, |span| span.millis())
+    }
+
+    async fn evaluate_forever(&self) -> Result<Infallible> {
         let mut rules = self.restore().await?;
-        let interval = self
-            .spec
-            .interval
-            .map_or(self.shared.options.interval.as_millis() as i64, |span| {
-                span.millis()
-            });
+        let mut watching = self.watching(&rules);
+        let interval = self.interval();
         // Spread the evaluations over the interval by giving each group an offset. All rulers
         // compute the same offset.
         let next_after = |time: i64| {
@@ -124,21 +142,15 @@ impl Runner {
                 interval,
                 rules: Vec::new(),
             };
-            for rule in &mut rules {
-                let started = seam::now();
-                let error = self
-                    .evaluate(rule, time)
-                    .await?
-                    .map(|error| clip(&error, 500));
-                metrics::EVALUATIONS
-                    .with_label_values(&[if error.is_some() { "failed" } else { "ok" }])
-                    .inc();
-                status.rules.push((started.elapsed().as_secs_f64(), error));
-            }
+            status.rules = self.evaluate(&mut rules, watching.as_mut(), time).await?;
+
+            let mut alerts = rules.iter().flat_map(|rule| rule.active.iter());
+            let is_pending = alerts.any(|alert| alert.fired_at.is_none());
+            let pause = if is_pending { PENDING_STATUS } else { MINUTE };
             let failing = |status: &GroupStatus| {
                 Vec::from_iter(status.rules.iter().map(|(_, error)| error.is_some()))
             };
-            if failing(&status) != failing(&stored) || stored.evaluated_at <= Some(time - MINUTE) {
+            if failing(&status) != failing(&stored) || stored.evaluated_at <= Some(time - pause) {
                 self.shared
                     .store
                     .write(&self.lease, vec![STATUS.put(&self.key, &status)])
@@ -156,15 +168,21 @@ impl Runner {
 
     /// Loads the rules with their stored alerts. Ends the alerts of rules that were removed from
     /// the group.
-    async fn restore(&self) -> Result<Vec<Rule>, String> {
-        let (mut rules, catalog) = (
-            self.spec.compile()?,
-            self.shared.store.confirm(&self.lease).await?,
-        );
+    async fn restore(&self) -> Result<Vec<Rule>> {
+        let mut rules = self.spec.compile().map_err(RulerError::Rule)?;
+        let catalog = self.shared.store.confirm(&self.lease).await?;
+        let status = STATUS.get(&catalog, &self.key).unwrap_or_default();
+
+        let mut records = Vec::new();
         for rule in &mut rules {
-            let stored = ALERTS.under(&catalog, &format!("{}/{}/", self.key, rule.id));
-            rule.active = Active::restore(stored.map(|(_, alert)| alert));
+            let prefix = format!("{}/{}/", self.key, rule.id);
+            rule.active = Active::restore(ALERTS.under(&catalog, &prefix).map(|(_, alert)| alert));
+            let evaluated_at = status.evaluated_at.unwrap_or(0);
+            for alert in rule.active.skip_pause(evaluated_at, self.interval(), now()) {
+                records.push(put_alert(&format!("{prefix}{}", alert.id), &alert));
+            }
         }
+
         let orphans = ALERTS
             .under(&catalog, &format!("{}/", self.key))
             .filter(|(key, alert)| {
@@ -173,59 +191,146 @@ impl Runner {
                         .iter()
                         .all(|rule| key.split('/').nth(2) != Some(&rule.id))
             });
-        let ended = orphans
-            .map(|(key, alert)| {
-                put_alert(
-                    key,
-                    &Alert {
-                        ends_at: Some(now()),
-                        ..alert
-                    },
-                )
-            })
-            .collect();
-        self.shared.store.write(&self.lease, ended).await?;
+        let ended = orphans.map(|(key, alert)| {
+            put_alert(
+                key,
+                &Alert {
+                    ends_at: Some(now()),
+                    ..alert
+                },
+            )
+        });
+        records.extend(ended);
+        self.shared.store.write(&self.lease, records).await?;
         Ok(rules)
     }
 
-    /// Evaluates a rule, and returns its problem, if any. `Err` means that meta did not store its
-    /// alerts.
-    async fn evaluate(&self, rule: &mut Rule, time: i64) -> Result<Option<String>, String> {
-        let Shared {
-            options,
-            store,
-            data,
-            sink,
-            ..
-        } = &*self.shared;
-        let tenant = tenant_of(&self.key);
-        let sources: Vec<_> = self
-            .spec
-            .source_tenants
+    fn watching(&self, rules: &[Rule]) -> Option<Watching> {
+        let name = rules
             .iter()
-            .filter_map(|name| TenantId::new(name).ok())
-            .collect();
-        let source = &data.of(if sources.is_empty() {
-            vec![tenant.clone()]
-        } else {
-            sources
-        });
-        let (external_labels, external_url) =
-            (&options.site.external_labels, &options.site.external_url);
-        let permit = self.permits.acquire().await;
-        let mut outcome = match rule
-            .evaluate(&Evaluation {
-                source,
-                time,
-                external_labels,
-                external_url,
-            })
-            .await
-        {
-            Ok(outcome) => outcome,
-            Err(error) => return Ok(Some(error)),
+            .find_map(Rule::watcher)
+            .filter(|_| self.is_pack)?;
+        let has_run = STATUS.has(&self.shared.store.view.current(), &self.key);
+        Some(Watching {
+            watcher: crate::watch::named(name, has_run)?,
+            awake_since: now(),
+            checked_at: now(),
+        })
+    }
+
+    fn reader(&self) -> Reader {
+        let sources = self.spec.source_tenants.iter();
+        let mut tenants = Vec::from_iter(sources.filter_map(|name| TenantId::new(name).ok()));
+        if tenants.is_empty() {
+            tenants.push(tenant_of(&self.key));
+        }
+        self.shared.data.of(tenants)
+    }
+
+    /// Evaluates all rules, and returns the seconds and the problem of each. `Err` means that meta
+    /// did not store a result.
+    async fn evaluate(
+        &self,
+        rules: &mut [Rule],
+        watching: Option<&mut Watching>,
+        time: i64,
+    ) -> Result<Vec<(f64, Option<String>)>> {
+        let Shared { options, store, .. } = &*self.shared;
+        let reader = self.reader();
+        let pack = self
+            .is_pack
+            .then(|| PACK.get(&store.view.current(), ""))
+            .flatten();
+        let evaluation = Evaluation {
+            source: &reader,
+            time,
+            external_labels: &options.site.external_labels,
+            external_url: &options.site.external_url,
+            pack: pack.as_ref().map(|pack| (pack, options.site.locale)),
         };
-        drop(permit);
+
+        let mut started = seam::now();
+        let mut findings = match watching.zip(pack.as_ref()) {
+            Some((watching, pack)) => Some(self.check(watching, pack, &reader, rules).await),
+            None => None,
+        };
+        // The watcher's state is stored first, because it can give the alerts again.
+        if let Some(Ok(findings)) = &mut findings {
+            store
+                .write(&self.lease, std::mem::take(&mut findings.records))
+                .await?;
+        }
+
+        let mut results = Vec::new();
+        for rule in rules {
+            let outcome = match findings.as_ref().filter(|_| rule.watcher().is_some()) {
+                Some(Ok(findings)) => Ok(rule.apply(findings, &evaluation)),
+                Some(Err(error)) => Err(error.to_string()),
+                None => {
+                    let _permit = self.permits.acquire().await;
+                    rule.evaluate(&evaluation).await
+                }
+            };
+            let problem = match outcome {
+                Ok(outcome) => self.store(rule, outcome, time).await?,
+                Err(problem) => Some(problem),
+            };
+
+            let outcome = if problem.is_some() { "failed" } else { "ok" };
+            metrics::EVALUATIONS.with_label_values(&[outcome]).inc();
+            results.push((
+                started.elapsed().as_secs_f64(),
+                problem.map(|text| clip(&text, 500)),
+            ));
+            started = seam::now();
+        }
+        Ok(results)
+    }
+
+    async fn check(
+        &self,
+        watching: &mut Watching,
+        pack: &Pack,
+        reader: &Reader,
+        rules: &[Rule],
+    ) -> Result<Findings> {
+        let _permit = self.permits.acquire().await;
+        let catalog = self.shared.store.view.current();
+        let was_suspended = now() - watching.checked_at > self.interval() + SUSPENDED;
+        if was_suspended || catalog.active_nodes("distributor").next().is_none() {
+            watching.awake_since = now();
+        }
+
+        let watched = rules.iter().filter(|rule| rule.watcher().is_some());
+        let active = Vec::from_iter(watched.flat_map(|rule| rule.active.iter().cloned()));
+        let check = Check {
+            reader,
+            catalog: &catalog,
+            tenant: &tenant_of(&self.key),
+            pack,
+            locale: self.shared.options.site.locale,
+            now: now(),
+            awake_since: watching.awake_since,
+            active: &active,
+        };
+        let findings = watching.watcher.check(&check).await;
+
+        watching.checked_at = now();
+        if !findings.as_ref().is_ok_and(|findings| !findings.is_partial) {
+            watching.awake_since = now();
+        }
+        findings
+    }
+
+    /// Stores the alerts and series of an evaluation, and returns its problem, if any.
+    async fn store(
+        &self,
+        rule: &mut Rule,
+        mut outcome: Outcome,
+        time: i64,
+    ) -> Result<Option<String>> {
+        let Shared { store, sink, .. } = &*self.shared;
+        let tenant = tenant_of(&self.key);
         // Write the most severe alerts first. A large write is split, and notifications may be sent
         // after its first part.
         outcome.alerts.sort_by_key(Alert::rank);

@@ -1,5 +1,6 @@
 //! The ruler's state: tables of JSON values in meta's records. Keys and values are persistent, so
-//! their formats must stay compatible. A value may get new fields that have defaults.
+//! their formats must stay compatible. A value may get new fields that have defaults. Any other
+//! change needs a new prefix, with a higher version number.
 
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
@@ -16,8 +17,12 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::Pack;
+use crate::error::{Result, RulerError};
+use crate::errors::{Decision, ErrorGroup};
 use crate::rules::PublishedGroup;
 use crate::scheduler::GroupStatus;
+use crate::watch::Cursor;
 
 /// The published rule groups, keyed by `TENANT/GROUP`.
 pub(crate) const GROUPS: Table<PublishedGroup> = Table::new("group/");
@@ -45,6 +50,14 @@ pub(crate) const CONFIGS: Table<TenantConfig> = Table::new("config/");
 pub(crate) const ROUTING: Table<String> = Table::new("routing/");
 /// The id of the node that last became the leader. The table has one value, with an empty key.
 pub(crate) const LEADER: Table<u64> = Table::new("leader/");
+/// The settings of the rule pack. The table has one value, with an empty key.
+pub(crate) const PACK: Table<Pack> = Table::new("pack-1/");
+/// The error groups, keyed by `TENANT/ID`.
+pub(crate) const ERROR_GROUPS: Table<ErrorGroup> = Table::new("error-1/");
+/// The last decision of a user about each error group, keyed by `TENANT/ID`.
+pub(crate) const DECISIONS: Table<Decision> = Table::new("error-state-1/");
+/// How far the errors are counted, keyed by tenant.
+pub(crate) const CURSORS: Table<Cursor> = Table::new("error-cursor-1/");
 
 /// The `GROUP` part of the key for alerts that were received over HTTP.
 pub(crate) const POSTED: &str = "posted";
@@ -80,7 +93,11 @@ impl<T: Serialize + DeserializeOwned + 'static> Table<T> {
     }
 
     pub fn get(&self, catalog: &Catalog, key: &str) -> Option<T> {
-        serde_json::from_slice(catalog.records().get(&format!("{}{key}", self.0))?).ok()
+        decode(
+            self.0,
+            key,
+            catalog.records().get(&format!("{}{key}", self.0))?,
+        )
     }
 
     pub fn has(&self, catalog: &Catalog, key: &str) -> bool {
@@ -106,8 +123,9 @@ impl<T: Serialize + DeserializeOwned + 'static> Table<T> {
         catalog: &'a Catalog,
         prefix: &str,
     ) -> impl Iterator<Item = (&'a str, T)> + use<'a, T> {
+        let table = self.0;
         self.raw(catalog, prefix)
-            .filter_map(|(key, value)| Some((key, serde_json::from_slice(value).ok()?)))
+            .filter_map(move |(key, value)| Some((key, decode(table, key, value)?)))
     }
 
     /// Returns the values of one tenant.
@@ -115,6 +133,15 @@ impl<T: Serialize + DeserializeOwned + 'static> Table<T> {
         self.under(catalog, &format!("{tenant}/"))
             .map(|(_, value)| value)
             .collect()
+    }
+
+    /// Returns the full key of each record that cannot be decoded, and the reason.
+    pub fn undecodable(&self, catalog: &Catalog) -> Vec<(String, String)> {
+        let failure = |(key, value): (&str, &Bytes)| {
+            let error = serde_json::from_slice::<T>(value).err()?;
+            Some((format!("{}{key}", self.0), error.to_string()))
+        };
+        self.raw(catalog, "").filter_map(failure).collect()
     }
 
     pub fn put(&self, key: &str, value: &T) -> v1::Record {
@@ -131,6 +158,13 @@ impl<T: Serialize + DeserializeOwned + 'static> Table<T> {
             value: Bytes::new(),
         }
     }
+}
+
+/// Skips a record that cannot be decoded. The leader raises an alert for it.
+fn decode<T: DeserializeOwned>(table: &str, key: &str, value: &[u8]) -> Option<T> {
+    let skip =
+        |error: &serde_json::Error| tracing::debug!(table, key, %error, "a record is skipped");
+    serde_json::from_slice(value).inspect_err(skip).ok()
 }
 
 /// Returns the tenant at the start of a key.
@@ -216,7 +250,7 @@ pub struct Store {
 impl Store {
     /// Writes records in their order, if this node holds the lease. If `lease` is empty, no lease
     /// is required. The node's catalog has the records when this returns.
-    pub(crate) async fn write(&self, lease: &str, records: Vec<v1::Record>) -> Result<(), String> {
+    pub(crate) async fn write(&self, lease: &str, records: Vec<v1::Record>) -> Result<()> {
         let mut records = records.into_iter().peekable();
         while records.peek().is_some() {
             let (mut command, mut bytes) = (Vec::new(), 0);
@@ -236,7 +270,7 @@ impl Store {
 
     /// Confirms that this node holds a lease. Returns a catalog that has all writes of earlier
     /// holders.
-    pub(crate) async fn confirm(&self, lease: &str) -> Result<Arc<Catalog>, String> {
+    pub(crate) async fn confirm(&self, lease: &str) -> Result<Arc<Catalog>> {
         self.execute(Kind::WriteRecords(v1::WriteRecords {
             records: Vec::new(),
             lease: lease.into(),
@@ -245,18 +279,18 @@ impl Store {
         .await
     }
 
-    pub(crate) async fn execute(&self, kind: Kind) -> Result<Arc<Catalog>, String> {
+    pub(crate) async fn execute(&self, kind: Kind) -> Result<Arc<Catalog>> {
         let result = self
             .meta
             .execute(v1::Command { kind: Some(kind) })
             .await
-            .map_err(|error| error.to_string())?;
+            .map_err(|error| RulerError::Meta(error.to_string()))?;
         if let Some(Outcome::Rejection(rejection)) = result.outcome {
-            return Err(rejection.message);
+            return Err(RulerError::Meta(rejection.message));
         }
         self.view
             .wait_for_version(result.version, Duration::from_secs(10))
             .await
-            .map_err(|error| error.to_string())
+            .map_err(|error| RulerError::Meta(error.to_string()))
     }
 }

@@ -60,7 +60,7 @@ async fn traffic(
     // Agents send spans later than logs.
     post(&server.url("/v1/logs"), &json!({ "resourceLogs": logs })).await?;
     if service == "value" {
-        answers(&server.url("/api/v1/alerts"), &["New log line"]).await?;
+        answers(&server.url("/api/v1/alerts"), &["No rate for"]).await?;
     }
     post(
         &server.url("/v1/traces"),
@@ -85,6 +85,8 @@ async fn a_value_a_release_and_a_slow_dependency_are_named() -> Result<()> {
     let mut server = world
         .server(&format!("ruler: {{ {PERSON}, rules: '@DIR@/rules' }}"))
         .await?;
+    let rule = server.url("/api/v1/rules?rule_name[]=ErrorLogs");
+    answers(&rule, &[r#""health":"ok""#]).await?;
     let usual = |n: usize| Request {
         version: "1.8.1",
         trade_type: if n % 5 == 1 { "monthly" } else { "daily" },
@@ -113,6 +115,28 @@ async fn a_value_a_release_and_a_slow_dependency_are_named() -> Result<()> {
     })
     .await?;
     traffic(&world, &server, "release", |n, late| released(late, n)).await?;
+    // Version 1.8.1 had the same burst of errors half an hour ago.
+    traffic(&world, &server, "relapse", |n, late| Request {
+        error: old_error(
+            if late {
+                n % 40 == 0
+            } else {
+                (100..130).contains(&n)
+            },
+            n,
+        ),
+        ..released(late, n)
+    })
+    .await?;
+    // The errors of daily trades are older and more frequent, and have no cause.
+    traffic(&world, &server, "mixed", |n, late| Request {
+        error: match n % 5 {
+            1 if late => Some("No rate".into()),
+            _ => old_error(n % 3 == 0, n),
+        },
+        ..usual(n)
+    })
+    .await?;
     let flagged = |new_fee, n| Request {
         new_fee,
         error: old_error(new_fee, n),
@@ -141,8 +165,8 @@ async fn a_value_a_release_and_a_slow_dependency_are_named() -> Result<()> {
         .shows(&[
             "value",
             "trade_type = monthly: 100 % of failures, 0 % of the rest",
-            "New log line since",
-            "No rate for <id>",
+            "New error",
+            "No rate for t",
         ])
         .await?;
     ensure!(edit.target == "editMessageText", "{edit:?}");
@@ -174,10 +198,7 @@ async fn a_value_a_release_and_a_slow_dependency_are_named() -> Result<()> {
         .chat
         .shows(&["trial", "flag.new-fee = true, since", "100 % of failures"])
         .await?;
-    world
-        .chat
-        .shows(&["sampled", "Lines like this since"])
-        .await?;
+    world.chat.shows(&["sampled", "First seen"]).await?;
     ensure!(
         !world
             .chat
@@ -185,10 +206,21 @@ async fn a_value_a_release_and_a_slow_dependency_are_named() -> Result<()> {
             .iter()
             .any(|call| call.text.contains("monthly: 100 % of failures, 11 %"))
     );
-    let noise = world
-        .chat
-        .shows(&["noise", "Lines like this since"])
-        .await?;
-    ensure!(!noise.text.contains('🔎'), "{}", noise.text);
+    let mixed = world.chat.shows(&["mixed", "trade_type = monthly"]).await?;
+    ensure!(
+        mixed.text.contains("No rate") && !mixed.text.contains("timeout"),
+        "{}",
+        mixed.text
+    );
+    for call in world.chat.calls() {
+        let has_no_cause = ["noise", "relapse"]
+            .iter()
+            .any(|service| call.text.contains(service));
+        ensure!(
+            !(has_no_cause && call.text.contains("Likely cause")),
+            "{}",
+            call.text
+        );
+    }
     server.stop().await
 }

@@ -2,11 +2,14 @@
 
 mod causes;
 mod email;
+mod errors;
 mod failover;
 mod loki;
 mod peers;
+mod recorded;
 mod restarts;
 mod rules;
+mod services;
 mod small_machine;
 mod story;
 mod telegram;

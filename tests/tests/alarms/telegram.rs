@@ -24,7 +24,7 @@ async fn text_stays_text_and_a_link_opens_one_alert() -> Result<()> {
     let message = world
         .chat
         .shows(&[
-            "🔴 발생 · critical — 오류 로그 · shop",
+            "🔴 발생 · 심각 — 오류 로그 · shop",
             &format!("\n{odd} · "),
             &format!("line {odd}"),
             "KST",

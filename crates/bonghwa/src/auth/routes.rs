@@ -155,6 +155,8 @@ pub const ROUTES: &[(&str, Needs)] = &[
     ("/api/v1/rules", Needs::Alerts),
     ("/api/v1/alerts", Needs::Alerts),
     ("/api/v1/alertmanagers", Needs::Alerts),
+    ("/api/v1/errors", Needs::Alerts),
+    ("/api/v1/errors/{id}", Needs::Alerts),
     ("/prometheus/api/v1/rules", Needs::Alerts),
     ("/prometheus/api/v1/alerts", Needs::Alerts),
     ("/prometheus/api/v1/alertmanagers", Needs::Alerts),
@@ -187,6 +189,7 @@ pub const ROUTES: &[(&str, Needs)] = &[
     // The alert's id serves as the credential.
     ("/alerts/{id}", Needs::Nothing),
     ("/alerts/{id}/silence", Needs::Nothing),
+    ("/alerts/{id}/decide", Needs::Nothing),
     ("/runbooks/{name}", Needs::Nothing),
     ("/loki/api/v1/query", Needs::Read),
     ("/loki/api/v1/query_range", Needs::Read),

@@ -4,6 +4,7 @@ pub mod alert;
 pub mod block;
 pub mod check;
 mod client;
+pub mod errors;
 pub mod import;
 pub mod logql;
 pub mod meta;

@@ -77,6 +77,14 @@ impl PushUp {
     const MIN_SILENCE: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(300)];
 
     /// Validates the section. The error holds the invalid key and the reason.
+    pub(super) fn options(&self) -> Options {
+        Options {
+            enabled: self.enabled,
+            min_silence: self.min_silence.0,
+            forget_after: self.forget_after.0,
+        }
+    }
+
     fn check(&self) -> Result<(), (&'static str, String)> {
         let [least, most] = Self::MIN_SILENCE;
         if !(least..=most).contains(&self.min_silence.0) {
@@ -235,11 +243,7 @@ impl Metrics {
                 Promoted::Named(self.promote_resource_attributes.clone())
             },
             promote_scope: self.promote_scope_metadata,
-            push_up: Options {
-                enabled: self.push_up.enabled,
-                min_silence: self.push_up.min_silence.0,
-                forget_after: self.push_up.forget_after.0,
-            },
+            push_up: self.push_up.options(),
         }
     }
 }

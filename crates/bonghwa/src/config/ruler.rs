@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bonghwa_alerting::{HumanLanguage, Locale, Site};
 use bonghwa_promconfig::Text;
-use bonghwa_ruler::{Pack, Receivers, RulerOptions};
+use bonghwa_ruler::{Override, Pack, Receivers, RulerOptions};
 use serde::{Deserialize, Serialize};
 use url::{Host, Url};
 
@@ -66,6 +66,10 @@ pub enum RulePack {
 pub struct Thresholds {
     /// The alert `ErrorLogs` resolves after this time without an error.
     pub error_window: Time,
+    /// The time over which failed, slow and missing requests are measured.
+    pub request_window: Time,
+    /// Alert threshold for the share of an endpoint's requests that fail, from 0 to 1.
+    pub failed_requests: f64,
     /// Alert threshold for the 95th percentile of an endpoint's latency.
     pub latency: Time,
     /// Alert threshold for CPU use, from 0 to 1.
@@ -75,6 +79,8 @@ pub struct Thresholds {
     /// Prefix of the metric names in the built-in rules: the `namespace` of a Collector's
     /// `prometheus` exporter, followed by an underscore.
     pub metric_prefix: String,
+    /// Other thresholds, or disabled alerts, for single services and endpoints.
+    pub overrides: Vec<Override>,
 }
 
 /// One Telegram chat.
@@ -98,10 +104,13 @@ impl Default for Ruler {
             rule_pack: RulePack::Auto,
             pack: Thresholds {
                 error_window,
+                request_window: Time(Duration::from_secs(120)),
+                failed_requests: 0.05,
                 latency,
                 cpu: 0.9,
                 memory: 0.9,
                 metric_prefix: "app_".into(),
+                overrides: Vec::new(),
             },
             alertmanager_config: PathBuf::new(),
             telegram: Telegram {
@@ -139,13 +148,17 @@ impl Config {
         let notifies = receivers.is_some() || !ruler.alertmanager_urls.is_empty();
         let runs_pack =
             ruler.rule_pack == RulePack::Default || ruler.rule_pack == RulePack::Auto && notifies;
-        let Thresholds {
-            error_window: Time(error_window),
-            latency: Time(latency),
-            cpu,
-            memory,
-            metric_prefix,
-        } = ruler.pack;
+        let pack = Pack {
+            error_window: ruler.pack.error_window.0,
+            request_window: ruler.pack.request_window.0,
+            failed_requests: ruler.pack.failed_requests,
+            latency: ruler.pack.latency.0,
+            cpu: ruler.pack.cpu,
+            memory: ruler.pack.memory,
+            metric_prefix: ruler.pack.metric_prefix,
+            push_up: self.metrics.push_up.options(),
+            overrides: ruler.pack.overrides,
+        };
         let [external_url, grafana_url] =
             [&self.external_url, &self.grafana_url].map(|url| url.trim_end_matches('/').into());
         let locale = Locale::new(ruler.language, &ruler.time_zone).unwrap_or_default();
@@ -156,13 +169,7 @@ impl Config {
             .collect();
         RulerOptions {
             rules: given(&ruler.rules),
-            pack: runs_pack.then_some(Pack {
-                error_window,
-                latency,
-                cpu,
-                memory,
-                metric_prefix,
-            }),
+            pack: runs_pack.then_some(pack),
             receivers,
             alertmanager_urls: ruler.alertmanager_urls,
             tenant_receivers: ruler.tenant_receivers,
@@ -184,6 +191,9 @@ impl Config {
         let Ruler { pack, telegram, .. } = &self.ruler;
         Locale::new(self.ruler.language, &self.ruler.time_zone)
             .map_err(|error| ("ruler.time_zone", error))?;
+        if let Some(mistake) = pack.overrides.iter().find_map(Override::mistake) {
+            return Err(("ruler.pack.overrides", mistake));
+        }
         let (has_token, has_chat) = (
             given(&telegram.bot_token_file).is_some(),
             !telegram.chat_id.0.is_empty(),
@@ -247,6 +257,16 @@ impl Config {
                 pack.error_window.0.as_secs() == 0,
                 "ruler.pack.error_window",
                 short,
+            ),
+            (
+                pack.request_window.0.as_secs() == 0,
+                "ruler.pack.request_window",
+                short,
+            ),
+            (
+                !(0.0..=1.0).contains(&pack.failed_requests),
+                "ruler.pack.failed_requests",
+                share,
             ),
             (!(0.0..=1.0).contains(&pack.cpu), "ruler.pack.cpu", share),
             (

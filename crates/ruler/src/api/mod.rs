@@ -1,6 +1,7 @@
 //! The HTTP APIs of rules and alerts. Each node answers from its own copy of the catalog.
 
 mod alertmanager;
+pub(crate) mod errors;
 mod mimir;
 mod prometheus;
 pub(crate) mod silences;
@@ -39,7 +40,9 @@ pub struct Api {
 /// Returns all routes. They trust `X-Scope-OrgID`, so requests must be authenticated before they
 /// get here.
 pub fn router(api: Arc<Api>) -> Router {
-    let mut router = mimir::routes().merge(pages::routes());
+    let mut router = mimir::routes()
+        .merge(errors::routes())
+        .merge(pages::routes());
     for prefix in ["/api/v1", "/prometheus/api/v1", "/mimir/prometheus/api/v1"] {
         router = router.nest(prefix, prometheus::routes());
     }
@@ -159,7 +162,12 @@ impl Call {
 
     async fn write(&self, records: Vec<v1::Record>) -> Result<(), Refusal> {
         let written = match self.catalog.nodes().any(|node| node.has_role(WORK.role)) {
-            true => self.api.store.write("", records).await,
+            true => self
+                .api
+                .store
+                .write("", records)
+                .await
+                .map_err(|error| error.to_string()),
             false => Err("the cluster has no ruler: start a node with --target ruler".into()),
         };
         written.map_err(|error| Refusal(StatusCode::SERVICE_UNAVAILABLE, error))

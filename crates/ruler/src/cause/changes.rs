@@ -1,19 +1,18 @@
-//! Finds what changed when a problem began: a version, a feature flag, the error logs, or the
-//! duration of a call.
+//! Finds what changed when a problem began: a version, a feature flag, or the duration of a call.
 
-use bonghwa_alerting::{annotation, clip};
-use bonghwa_logql::Shape;
+use bonghwa_alerting::clip;
 
-use super::compare::MIN_FAILURES;
-use super::{Case, ERROR_LINE, FLAG_KEY, FLAG_RESULTS, Symptom};
-use crate::data::{during, literal, millis, number};
-use crate::{DAY, MINUTE};
+use super::{Case, FLAG_KEY, FLAG_RESULTS, Symptom};
+use crate::data::literal;
+use crate::error::Result;
+use crate::rows::Row;
+use crate::{DAY, HOUR, MINUTE};
 
 /// A change is reported only if it happened within this time before the problem.
 const RECENT: i64 = 30 * MINUTE;
 
 /// The attributes of a resource that change with a release.
-const RELEASED: [&str; 2] = ["service.version", "config.hash"];
+pub(super) const RELEASED: [&str; 2] = ["service.version", "config.hash"];
 
 /// A version of the service or its configuration, or the result of a flag, with the times of its
 /// first and last record.
@@ -27,9 +26,9 @@ pub(super) struct Version {
 impl Case<'_> {
     /// Returns the service, configuration and flag versions of the last day. They are grouped by
     /// what they are a version of, oldest first.
-    pub(super) async fn versions(&self) -> Result<Vec<Version>, String> {
+    pub(super) async fn versions(&self) -> Result<Vec<Version>> {
         let select = |of: &str, version: &str, (table, time): (&str, &str)| {
-            let rows = during(self.service, time, (self.began - DAY, self.now));
+            let rows = self.service.during(time, (self.began - DAY, self.now));
             format!(
                 "SELECT {of} AS what, {version} AS version, {time} AS seen FROM {table} WHERE {rows} AND {version} <> ''"
             )
@@ -52,110 +51,83 @@ impl Case<'_> {
             &format!("coalesce({result})"),
             tables[0],
         );
-        let (rows, first, last) = (
-            released.concat().join(" UNION ALL "),
-            millis("min(seen)"),
-            millis("max(seen)"),
-        );
+        let rows = released.concat().join(" UNION ALL ");
         let query = format!(
-            "SELECT what, version, {first} AS oldest, {last} AS newest FROM ({rows} UNION ALL {flags} \
+            "SELECT what, version, min(seen) AS oldest, max(seen) AS newest FROM ({rows} UNION ALL {flags} \
              AND attributes['{FLAG_KEY}'] <> '') GROUP BY 1, 2 ORDER BY 1 DESC, 3 LIMIT 10000"
         );
-        let version = |[of, name, first, last]: [String; 4]| Version {
-            of,
-            name,
-            first: number(&first),
-            last: number(&last),
-        };
-        Ok(self
-            .reader
-            .select(query)
-            .await?
-            .into_iter()
-            .map(version)
-            .collect())
-    }
-
-    /// Names each version that replaced all others just before the problem.
-    pub(super) fn changes(&self, versions: &[Version]) -> impl Iterator<Item = String> {
-        versions
-            .chunk_by(|a, b| a.of == b.of)
-            .filter_map(|versions| suspect(versions, self.began))
-            .map(|new| {
-                format!(
-                    "{} = {}, {}",
-                    clip(&new.of, 40),
-                    clip(&new.name, 40),
-                    self.locale.period(new.first, None, self.now)
-                )
+        let version = |row: Row<'_>| {
+            Ok(Version {
+                of: row.text("what")?.to_owned(),
+                name: row.text("version")?.to_owned(),
+                first: row.time("oldest")?,
+                last: row.time("newest")?,
             })
+        };
+        self.reader.select(&query, version).await
     }
 
-    /// Reports when log lines like the example first appeared. New lines count as a cause, and
-    /// older ones as a remark.
-    pub(super) async fn line_history(&self) -> Result<(Option<String>, Option<String>), String> {
-        let Some(shape) = self
-            .example
-            .get(annotation::LOG_LINE)
-            .and_then(|line| Shape::of(line))
-        else {
-            return Ok((None, None));
+    /// Names each version that replaced all others just before the problem, if the problem is new
+    /// or clearly worse with it.
+    pub(super) async fn changes(&self, versions: &[Version]) -> Result<Vec<String>> {
+        let mut changes = Vec::new();
+        for versions in versions.chunk_by(|a, b| a.of == b.of) {
+            if let Some(new) = suspect(versions, self.began)
+                && self.is_new_or_worse(new).await?
+            {
+                let since = self.locale.period(new.first, None, self.now);
+                changes.push(format!(
+                    "{} = {}, {since}",
+                    clip(&new.of, 40),
+                    clip(&new.name, 40)
+                ));
+            }
+        }
+        Ok(changes)
+    }
+
+    /// Compares the problem with the worst minute of the hours before a version. Without requests
+    /// in those hours, nothing is known, and the version is not blamed.
+    pub(super) async fn is_new_or_worse(&self, new: &Version) -> Result<bool> {
+        let (measure, factor) = match self.symptom {
+            Symptom::Errors => return self.is_error_new_or_worse(new).await,
+            Symptom::Failures => (
+                "avg(CASE WHEN status_code = 'error' THEN 1.0 ELSE 0.0 END)",
+                3.0,
+            ),
+            Symptom::Latency => ("approx_percentile_cont(duration_ns, 0.95)", 2.0),
         };
-        let [week, older] = [self.now, self.began - DAY]
-            .map(|to| during(self.service, "time", (self.began - 7 * DAY, to)));
-        let (first, pattern) = (millis("min(time)"), literal(&shape.pattern()));
+        let before = self.entry_spans((new.first - 6 * HOUR, new.first));
+        let during = self.entry_spans(self.problem());
         let query = format!(
-            "SELECT {first}, count(*) FROM logs WHERE {week} AND {ERROR_LINE} AND body LIKE {pattern} HAVING count(*) > 0"
+            "SELECT true AS is_before, CAST({measure} AS DOUBLE) AS badness FROM spans WHERE {before} \
+               GROUP BY date_trunc('minute', start_time) \
+             UNION ALL SELECT false AS is_before, CAST({measure} AS DOUBLE) AS badness FROM spans WHERE {during} \
+               HAVING count(*) > 0"
         );
-        let Some([first, count]) = self.reader.select(query).await?.pop() else {
-            return Ok((None, None));
+        let read = |row: Row<'_>| Ok((row.flag("is_before")?, row.float("badness")?));
+        let rows = self.reader.select(&query, read).await?;
+
+        let worst = |wanted: bool| {
+            let own = rows.iter().filter(|(is_before, _)| *is_before == wanted);
+            own.map(|(_, badness)| *badness).reduce(f64::max)
         };
-        let (since, shown) = (
-            self.locale.period(number(&first), None, self.now),
-            clip(&shape.shown(), 100),
-        );
-        // Report a line as new only if there is a day of earlier logs. Otherwise every line would
-        // look new.
-        let is_new = number::<i64>(&first) >= self.began - RECENT
-            && number::<usize>(&count) >= MIN_FAILURES
-            && !self
-                .reader
-                .select::<1>(format!("SELECT time FROM logs WHERE {older} LIMIT 1"))
-                .await?
-                .is_empty();
-        Ok(match is_new {
-            true => (
-                None,
-                Some(self.locale.pick(
-                    format!("New log line {since}: {shown}"),
-                    format!("{since} 새 로그: {shown}"),
-                )),
-            ),
-            false => (
-                Some(self.locale.pick(
-                    format!("Lines like this {since}"),
-                    format!("같은 형태의 로그: {since}"),
-                )),
-                None,
-            ),
-        })
+        Ok(worst(true)
+            .zip(worst(false))
+            .is_some_and(|(before, now)| now > factor * before))
     }
 
     /// Finds an outgoing call that has become at least three times slower, and that accounts for at
     /// least half of the added latency.
-    pub(super) async fn slow_call(&self) -> Result<Option<String>, String> {
+    pub(super) async fn slow_call(&self) -> Result<Option<String>> {
         if self.symptom != Symptom::Latency {
             return Ok(None);
         }
-        let spans = during(
-            self.service,
-            "start_time",
-            (self.hour_before().0, self.problem().1),
-        );
-        let (late, entry) = (
-            during(self.service, "start_time", self.problem()),
-            &self.entry,
-        );
+        let spans = self
+            .service
+            .during("start_time", (self.hour_before().0, self.problem().1));
+        let late = self.service.during("start_time", self.problem());
+        let entry = &self.entry;
         let query = format!(
             "SELECT call, count(*) FILTER (WHERE late) AS calls, avg(took) FILTER (WHERE late) AS after, \
              avg(took) FILTER (WHERE NOT late) AS before FROM ( \
@@ -165,32 +137,57 @@ impl Case<'_> {
                AND trace_id IN (SELECT trace_id FROM spans WHERE {spans} AND {entry})) \
              GROUP BY call HAVING count(*) FILTER (WHERE NOT late) >= 20 AND count(*) FILTER (WHERE late) >= 20"
         );
-        let rows = self.reader.select::<4>(query).await?;
-        let added = |[_, calls, after, before]: &[String; 4]| {
-            number::<f64>(calls) * (number::<f64>(after) - number::<f64>(before))
+        let read = |row: Row<'_>| {
+            Ok(Calls {
+                name: row.text("call")?.to_owned(),
+                count: row.int("calls")? as f64,
+                after: row.float("after")?,
+                before: row.float("before")?,
+            })
         };
-        let total = rows
-            .iter()
-            .find(|[call, ..]| call.is_empty())
-            .map(added)
-            .filter(|total| *total > 0.0);
-        let slower = rows.iter().filter(|[call, _, after, before]| {
-            !call.is_empty() && number::<f64>(after) >= 3.0 * number::<f64>(before)
+        let mut calls = self.reader.select(&query, read).await?;
+
+        // The row without a name stands for the requests themselves.
+        let requests = calls.iter().find(|calls| calls.name.is_empty());
+        let Some(total) = requests.map(Calls::added).filter(|total| *total > 0.0) else {
+            return Ok(None);
+        };
+        calls.retain(|calls| {
+            !calls.name.is_empty()
+                && calls.after >= 3.0 * calls.before
+                && calls.added() >= total / 2.0
         });
-        let worst = slower
-            .max_by(|a, b| added(a).total_cmp(&added(b)))
-            .filter(|row| total.is_some_and(|total| added(row) >= total / 2.0));
-        Ok(worst.map(|[call, _, after, before]| {
-            let (call, [after, before]) = (
-                clip(call, 80),
-                [after, before].map(|s| bonghwa_gotemplate::duration(number(s))),
-            );
+        let worst = calls.iter().max_by(|a, b| a.added().total_cmp(&b.added()));
+        Ok(worst.map(|calls| {
+            let call = clip(&calls.name, 80);
+            let [after, before] = [calls.after, calls.before].map(bonghwa_gotemplate::duration);
             self.locale.pick(
                 format!("Calls to {call} take {after}, before {before}"),
                 format!("{call} 호출 {after}, 이전 {before}"),
             )
         }))
     }
+}
+
+/// The calls to one target, with their average seconds during and before the problem.
+struct Calls {
+    name: String,
+    count: f64,
+    after: f64,
+    before: f64,
+}
+
+impl Calls {
+    fn added(&self) -> f64 {
+        self.count * (self.after - self.before)
+    }
+}
+
+/// Returns the version that an attribute names. The oldest one is left out, because its start is
+/// unknown.
+pub(super) fn find_new<'a>(versions: &'a [Version], key: &str, value: &str) -> Option<&'a Version> {
+    let mut newer = versions.iter().filter(|version| version.of == key).skip(1);
+    newer.find(|version| version.name == value)
 }
 
 /// Returns the newest version, if it replaced all others just before the problem. Versions that run

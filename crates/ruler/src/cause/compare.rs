@@ -10,7 +10,8 @@ use std::sync::Arc;
 use bonghwa_alerting::Labels;
 
 pub(super) const MIN_FAILURES: usize = 5;
-pub(super) const MIN_OTHERS: usize = 100;
+const MIN_OTHERS: usize = 100;
+pub(super) const MIN_OTHERS_IF_QUOTED: usize = 10;
 /// To count as a cause, a value must be more common in failing requests than in the others, by at
 /// least this fraction of the requests.
 const MIN_GAP: f64 = 0.3;
@@ -106,7 +107,7 @@ fn best(during: &Period, before: &Period) -> Option<Claim> {
     });
     let candidates = frequent
         .map(|((key, value), _)| ((*key).clone(), (*value).clone()))
-        .filter(|(key, _)| !is_symptom(key));
+        .filter(|(key, value)| !is_symptom(key, value));
     let passed: Vec<Claim> = candidates
         .filter_map(|value| test(value, during, before, counts.len()))
         .collect();
@@ -149,7 +150,52 @@ fn test(value: (String, String), during: &Period, before: &Period, tried: usize)
     })
 }
 
-fn is_symptom(key: &str) -> bool {
+/// Finds a value of all failing requests that each of the error's messages quotes. That is clear
+/// enough even if there are too few other requests for [`claims`].
+pub(super) fn quoted(during: &Period, messages: &[String]) -> Option<Claim> {
+    let first = during.failing.first()?;
+    let is_enough = messages.len() >= MIN_FAILURES
+        && (MIN_OTHERS_IF_QUOTED..MIN_OTHERS).contains(&during.others.len());
+    let is_quoted = |value: &str| {
+        let is_separator = |c: char| !c.is_alphanumeric() && !"-_".contains(c);
+        messages
+            .iter()
+            .all(|message| message.split(is_separator).any(|word| word == value))
+    };
+
+    let mut candidates = first.attributes[0].iter();
+    candidates.find_map(|(key, value)| {
+        if !is_enough || value.is_empty() || is_symptom(key, value) || !is_quoted(value) {
+            return None;
+        }
+        let values = vec![(key.clone(), value.clone())];
+        let (with, without) = during.split(&values);
+        let (failing_share, other_share) = with.shares(during);
+        let is_clear = without.failing.is_empty()
+            && with.others.is_empty()
+            && fisher(&with, &without) < SIGNIFICANCE;
+        is_clear.then_some(Claim {
+            values,
+            failing_share,
+            other_share,
+            traffic: None,
+        })
+    })
+}
+
+fn is_symptom(key: &str, value: &str) -> bool {
+    // What the caller sent cannot be an effect of the failure.
+    if key.starts_with(super::values::PARAMETER) {
+        return false;
+    }
+    // A bare `status` is a symptom only if it tells the outcome.
+    if key == "status" {
+        let value = value.to_lowercase();
+        return value.parse::<u16>().is_ok()
+            || ["err", "fail", "false"]
+                .iter()
+                .any(|word| value.contains(word));
+    }
     key.starts_with("code.")
         || key == "SampleRate"
         || key.split(['.', '_']).any(|word| SYMPTOMS.contains(&word))
@@ -399,6 +445,20 @@ mod tests {
                 "{during:?}"
             );
         }
+    }
+
+    #[test]
+    fn a_value_that_the_message_quotes_needs_fewer_requests() {
+        let during = period(&[("type=monthly app=a", 5, 0), ("type=daily app=a", 0, 20)]);
+        let named =
+            |message: &str| quoted(&during, &vec![message.into(); 5]).map(|claim| claim.values);
+
+        assert!(claims(&during, &Period::default()).is_empty());
+        assert_eq!(
+            named("a: no rate for 'monthly'"),
+            Some(vec![("type".into(), "monthly".into())])
+        );
+        assert_eq!(named("a: timeout"), None);
     }
 
     #[test]

@@ -1,23 +1,28 @@
-//! The likely cause of an alarm about errors or latency. Only statistically clear findings are
-//! reported. They are correlations, so messages say "since" and never "because".
+//! The likely cause of an alarm about one kind of error, or about one endpoint. Only statistically
+//! clear findings are reported. They are correlations, so messages say "since" and never "because".
 //!
-//! `requests` samples the service's requests, and `compare` finds the attributes in which the
-//! failing ones differ. `changes` finds a new version, a new kind of log line, and a call that
-//! became slow.
+//! `errors` reads the error's occurrences. `requests` samples the service's requests, `values`
+//! looks inside their URLs, and `compare` finds the values in which the failing ones differ.
+//! `changes` finds a new version, and a call that became slow.
 
 mod changes;
 mod compare;
+mod errors;
 mod requests;
+mod values;
 
 use bonghwa_alerting::{Alert, Labels, Locale, annotation, clip};
 
-use crate::data::{Reader, during, literal, millis, number};
+use crate::data::{Reader, literal};
+use crate::error::Result;
+use crate::errors::{ErrorGroup, OVERFLOW};
+use crate::service::ServiceRows;
 use crate::{HOUR, MINUTE};
+use changes::Version;
 use compare::Claim;
+use errors::Errors;
 
 const MAX_CAUSES: usize = 3;
-/// The SQL condition that selects error log lines.
-pub(crate) const ERROR_LINE: &str = "severity_number >= 17";
 /// The SQL condition that selects a service's entry spans, which represent its incoming requests.
 const ENTRY_SPAN: &str = "kind IN ('server', 'consumer')";
 /// The attributes of OpenTelemetry's event `feature_flag.evaluation`.
@@ -31,14 +36,18 @@ const FLAG_RESULTS: [&str; 3] = [
 /// What an alert is about.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Symptom {
+    /// One kind of error, in logs or spans.
     Errors,
+    /// Requests that end with an error status.
+    Failures,
     Latency,
 }
 
 impl Symptom {
     pub fn of(alert: &Alert) -> Option<Self> {
         match alert.annotation(annotation::INVESTIGATE) {
-            _ if alert.service().is_empty() => None,
+            _ if alert.service().is_empty() || alert.labels.contains_key(OVERFLOW) => None,
+            "failures" => Some(Symptom::Failures),
             "errors" => Some(Symptom::Errors),
             "latency" => Some(Symptom::Latency),
             _ => None,
@@ -46,108 +55,121 @@ impl Symptom {
     }
 }
 
+/// Looks up an error group by its id.
+pub(crate) type FindGroup<'a> = &'a (dyn Fn(&str) -> Option<ErrorGroup> + Sync);
+
 /// The search for the cause of one alert. Times are Unix milliseconds.
 pub(crate) struct Case<'a> {
-    /// The newest error log line and its trace, or the slowest trace.
+    /// The annotations that show one error, or one failed or slow request.
     pub example: Labels,
     reader: &'a Reader,
-    service: &'a str,
+    service: ServiceRows,
     /// The SQL condition that selects the incoming requests that the alert is about.
     entry: String,
     symptom: Symptom,
+    /// The error that the alert is about, if the symptom is `Errors`.
+    errors: Errors,
     locale: Locale,
+    /// One second before the first sign of the problem, to include the request that showed it.
     began: i64,
     now: i64,
 }
 
 impl<'a> Case<'a> {
-    /// Finds when the problem began, and an example of it.
+    /// Finds when the problem began, and an example of it. `None` if the alert names no symptom.
     pub async fn open(
         reader: &'a Reader,
-        alert: &'a Alert,
+        alert: &Alert,
+        groups: FindGroup<'_>,
         locale: Locale,
         now: i64,
-    ) -> Result<Self, String> {
-        let (service, symptom) = (
-            alert.service(),
-            Symptom::of(alert).ok_or("the alert names no symptom")?,
-        );
+    ) -> Result<Option<Self>> {
+        let Some(symptom) = Symptom::of(alert) else {
+            return Ok(None);
+        };
         let entry = match alert.label("span_name") {
             "" => ENTRY_SPAN.into(),
             name => format!("{ENTRY_SPAN} AND name = {}", literal(name)),
         };
-        // Assume that the problem began two minutes before the alert, because a rule on a rate
-        // reacts with a delay.
-        let began = alert.active_at - 2 * MINUTE;
+        // A user's rule on a rate reacts with a delay, and does not say when the problem began.
+        let began = match alert.annotations.contains_key(annotation::BEGAN_AT) {
+            true => alert.began_at() - 1000,
+            false => alert.active_at - 2 * MINUTE,
+        };
         let mut case = Case {
             example: Labels::new(),
             reader,
-            service,
+            service: ServiceRows::of(alert),
             entry,
             symptom,
+            errors: Errors::default(),
             locale,
             began,
             now,
         };
-        let query = match symptom {
-            Symptom::Errors => format!(
-                "SELECT left(first_value(body ORDER BY time DESC), 1000), first_value(trace_id ORDER BY time DESC), {} \
-                 FROM logs WHERE {ERROR_LINE} AND {}",
-                millis("min(time)"),
-                during(
-                    service,
-                    "time",
-                    (alert.active_at - 5 * MINUTE, now + MINUTE)
-                ),
-            ),
-            Symptom::Latency => format!(
-                "SELECT '', trace_id, NULL FROM spans WHERE {} AND {} ORDER BY duration_ns DESC LIMIT 1",
-                case.entry,
-                during(service, "start_time", case.problem()),
-            ),
-        };
-        for [line, trace, first] in reader.select(query).await? {
-            if !first.is_empty() {
-                // Start one second before the first error line, to include the request that logged
-                // it.
-                case.began = number::<i64>(&first) - 1000;
-            }
-            case.example = [
-                (annotation::LOG_LINE.into(), line),
-                (annotation::TRACE_ID.into(), trace),
-            ]
-            .into();
-            case.example.retain(|_, text| !text.is_empty());
+
+        if symptom == Symptom::Errors && !case.read_errors(alert, groups).await? {
+            case.symptom = Symptom::Failures;
         }
-        Ok(case)
+        let (only, order) = match case.symptom {
+            Symptom::Errors => return Ok(Some(case)),
+            Symptom::Failures => ("status_code = 'error'", "start_time"),
+            Symptom::Latency => ("true", "duration_ns DESC"),
+        };
+        let query = format!(
+            "SELECT trace_id FROM spans WHERE {} AND {only} ORDER BY {order} LIMIT 1",
+            case.entry_spans(case.problem()),
+        );
+        let traces = reader.select(&query, |row| Ok(row.text("trace_id")?.to_owned()));
+        case.example.extend(
+            traces
+                .await?
+                .pop()
+                .map(|id| (annotation::TRACE_ID.into(), id)),
+        );
+        Ok(Some(case))
     }
 
     /// Returns the example and the causes, as annotations.
-    pub async fn evidence(&self) -> Result<Labels, String> {
-        let (versions, (line_history, new_line)) =
-            (self.versions().await?, self.line_history().await?);
+    pub async fn evidence(&self) -> Result<Labels> {
+        let versions = self.versions().await?;
         let (during, before) = self.requests().await?;
-        let claims = bonghwa_cluster::seam::in_place(|| compare::claims(&during, &before));
-        let mut causes: Vec<String> = claims
-            .iter()
-            .map(|claim| self.sentence(claim, &versions))
-            .collect();
-        causes.extend(self.changes(&versions));
-        causes.extend(self.slow_call().await?.into_iter().chain(new_line));
-        let causes: Vec<String> = causes
-            .iter()
-            .take(MAX_CAUSES)
-            .map(|cause| cause.replace(['\n', '\r'], " "))
-            .collect();
-        let found = [
-            (annotation::CAUSE, causes.join("\n")),
-            (annotation::LOG_HISTORY, line_history.unwrap_or_default()),
-        ];
-        let found = found
-            .into_iter()
-            .filter(|(_, text)| !text.is_empty())
-            .map(|(name, text)| (name.to_owned(), text));
-        Ok(self.example.clone().into_iter().chain(found).collect())
+        let mut claims = bonghwa_cluster::seam::in_place(|| compare::claims(&during, &before));
+        if claims.is_empty() {
+            claims.extend(compare::quoted(&during, &self.errors.messages()));
+        }
+
+        let mut causes = Vec::new();
+        'claims: for claim in &claims {
+            for (key, value) in &claim.values {
+                let is_innocent = match changes::find_new(&versions, key, value) {
+                    Some(version) => !self.is_new_or_worse(version).await?,
+                    // Nobody can roll back the oldest known release.
+                    None => changes::RELEASED.contains(&&**key),
+                };
+                if is_innocent {
+                    continue 'claims;
+                }
+            }
+            causes.push(self.sentence(claim, &versions));
+        }
+        causes.extend(self.changes(&versions).await?);
+        causes.extend(self.slow_call().await?);
+        causes.truncate(MAX_CAUSES);
+
+        let mut evidence = self.example.clone();
+        let lines = Vec::from_iter(causes.iter().map(|cause| cause.replace(['\n', '\r'], " ")));
+        evidence.extend((!lines.is_empty()).then(|| (annotation::CAUSE.into(), lines.join("\n"))));
+        Ok(evidence)
+    }
+
+    /// Returns the SQL condition for the alert's requests in a period.
+    fn entry_spans(&self, period: (i64, i64)) -> String {
+        format!(
+            "{} AND {}",
+            self.service.during("start_time", period),
+            self.entry
+        )
     }
 
     /// Returns the time range to investigate, which is at most the first hour of the problem.
@@ -162,17 +184,13 @@ impl<'a> Case<'a> {
         (self.began - HOUR, self.began)
     }
 
-    fn sentence(&self, claim: &Claim, versions: &[changes::Version]) -> String {
+    fn sentence(&self, claim: &Claim, versions: &[Version]) -> String {
         let locale = self.locale;
         let condition = |(key, value): &(String, String)| {
-            // Skip the oldest version, because its start time is unknown.
-            let version = versions
-                .iter()
-                .filter(|version| version.of == *key)
-                .skip(1)
-                .find(|version| version.name == *value);
-            let since = version
-                .map(|version| format!(", {}", locale.period(version.first, None, self.now)));
+            let version = changes::find_new(versions, key, value);
+            let since =
+                version.map(|new| format!(", {}", locale.period(new.first, None, self.now)));
+            let key = key.trim_start_matches(values::PARAMETER);
             format!(
                 "{} = {}{}",
                 clip(key, 40),
@@ -180,14 +198,14 @@ impl<'a> Case<'a> {
                 since.unwrap_or_default()
             )
         };
-        let subject =
-            Vec::from_iter(claim.values.iter().map(condition)).join(locale.pick(" and ", " 및 "));
+        let conditions = Vec::from_iter(claim.values.iter().map(condition));
+        let subject = conditions.join(locale.pick(" and ", " 및 "));
+
         let [failing, rest] =
             [claim.failing_share, claim.other_share].map(|share| (share * 100.0).round());
-        let (english, korean) = if self.symptom == Symptom::Errors {
-            ("failures", "실패")
-        } else {
-            ("slow requests", "느린 요청")
+        let (english, korean) = match self.symptom {
+            Symptom::Errors | Symptom::Failures => ("failures", "실패 요청"),
+            Symptom::Latency => ("slow requests", "느린 요청"),
         };
         match claim.traffic {
             Some(times) => locale.pick(
@@ -196,7 +214,7 @@ impl<'a> Case<'a> {
             ),
             None => locale.pick(
                 format!("{subject}: {failing} % of {english}, {rest} % of the rest"),
-                format!("{subject}: {korean}의 {failing} %, 나머지의 {rest} %"),
+                format!("{subject}: {korean}의 {failing}%, 정상 요청의 {rest}%"),
             ),
         }
     }

@@ -1,164 +1,274 @@
 //! Samples the requests of the operation that an alert is about. If the service has no spans, log
 //! records are sampled instead.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use bonghwa_alerting::Labels;
 use serde_json::Value;
 
-use super::compare::{MIN_FAILURES, MIN_OTHERS, Period, Request};
-use super::{Case, ERROR_LINE, FLAG_KEY, FLAG_RESULTS, Symptom};
-use crate::data::{during, literal, millis, number};
+use super::compare::{MIN_FAILURES, MIN_OTHERS_IF_QUOTED, Period, Request};
+use super::errors::Occurrences;
+use super::values::split_url;
+use super::{Case, FLAG_KEY, FLAG_RESULTS, Symptom};
+use crate::data::{literal, scalars};
+use crate::error::Result;
+use crate::errors::error_line;
+use crate::rows::Row;
 
 /// The approximate maximum number of requests to sample. A measured fraction is then accurate to
 /// two percentage points.
 const SAMPLE: usize = 2500;
+/// A request may begin this many milliseconds before its error.
+const LONGEST_REQUEST: i64 = 60_000;
+
+/// A sampled span or log record.
+struct Sampled {
+    request: Request,
+    name: String,
+    trace_id: String,
+    span_id: String,
+    has_failed: bool,
+    nanos: i64,
+}
+
+/// The rows that a sample is drawn from.
+enum Population {
+    /// The entry spans that meet a SQL condition.
+    Spans(String),
+    /// The log records that are no errors.
+    Logs,
+}
 
 impl Case<'_> {
     /// Samples the requests during the problem, and those of the hour before it.
-    pub(super) async fn requests(&self) -> Result<(Period, Period), String> {
-        let slow = match self.symptom {
-            Symptom::Errors => None,
-            Symptom::Latency => Some(self.usual_p95().await?),
+    pub(super) async fn requests(&self) -> Result<(Period, Period)> {
+        let failed = match self.symptom {
+            Symptom::Errors => return self.requests_of_error().await,
+            Symptom::Failures => "status_code = 'error'".to_owned(),
+            Symptom::Latency => match self.usual_p95().await? {
+                Some(nanos) => format!("duration_ns > {nanos}"),
+                None => return Ok(Default::default()),
+            },
         };
-        let all = self.spans(self.problem(), slow);
+
         let query = format!(
-            "SELECT name FROM ({all}) WHERE failed GROUP BY name ORDER BY count(*) DESC, name LIMIT 1"
+            "SELECT name FROM spans WHERE {} AND {failed} GROUP BY name ORDER BY count(*) DESC, name LIMIT 1",
+            self.entry_spans(self.problem())
         );
-        let operation = self.reader.select(query).await?.pop();
-        let rows = |period| match &operation {
-            Some([name]) => format!(
-                "SELECT * FROM ({}) WHERE name = {}",
-                self.spans(period, slow),
-                literal(name)
-            ),
-            None => self.logs(period),
+        let names = self
+            .reader
+            .select(&query, |row| Ok(literal(row.text("name")?)));
+        let Some(name) = names.await?.pop() else {
+            return Ok(Default::default());
         };
-        let during = self
-            .sample(
-                &rows(self.problem()),
-                self.problem(),
-                (MIN_FAILURES, MIN_OTHERS),
-            )
-            .await?;
-        if during.failing.is_empty() || operation.is_none() && slow.is_some() {
+        let failing = Population::Spans(format!("name = {name} AND {failed}"));
+        let others = Population::Spans(format!("name = {name} AND NOT ({failed})"));
+
+        let nothing = HashSet::new();
+        let mut periods = [Period::default(), Period::default()];
+        for (period, time) in periods.iter_mut().zip([self.problem(), self.hour_before()]) {
+            let (failing, failing_time) = self.sample(&failing, time, &nothing).await?;
+            let (others, others_time) = self.sample(&others, time, &nothing).await?;
+            *period = Period {
+                failing,
+                others,
+                millis: failing_time.max(others_time),
+            };
+        }
+        Ok(periods.into())
+    }
+
+    /// Samples the operation that has the error most often.
+    async fn requests_of_error(&self) -> Result<(Period, Period)> {
+        let errors = &self.errors.during;
+        if errors.times.len() < MIN_FAILURES {
             return Ok(Default::default());
         }
-        Ok((
-            during,
-            self.sample(&rows(self.hour_before()), self.hour_before(), (0, 0))
-                .await?,
-        ))
+        let failed = self.failed_requests(errors, self.problem()).await?;
+        let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+        for span in &failed {
+            *counts.entry(&span.name).or_default() += 1;
+        }
+        let busiest = counts.into_iter().max_by_key(|(_, count)| *count);
+        let operation = busiest.map(|(name, _)| name.to_owned());
+
+        let during = self
+            .period_of(errors, failed, operation.as_deref(), self.problem())
+            .await?;
+        if during.others.len() < MIN_OTHERS_IF_QUOTED {
+            return Ok(Default::default());
+        }
+        let earlier = self.occurrences(self.hour_before()).await?;
+        let failed = self.failed_requests(&earlier, self.hour_before()).await?;
+        let before = self.period_of(&earlier, failed, operation.as_deref(), self.hour_before());
+        Ok((during, before.await?))
     }
 
-    /// Returns the p95 latency of the hour before the problem, in nanoseconds. If that hour has no
-    /// data, no request counts as slow.
-    async fn usual_p95(&self) -> Result<i64, String> {
-        let spans = during(self.service, "start_time", self.hour_before());
+    /// Puts the failures of an operation beside its other requests. Without an operation, it
+    /// compares log records.
+    async fn period_of(
+        &self,
+        errors: &Occurrences,
+        failed: Vec<Sampled>,
+        operation: Option<&str>,
+        time: (i64, i64),
+    ) -> Result<Period> {
+        let (mut failing, population): (Vec<Request>, _) = match operation {
+            Some(name) => {
+                let own = failed.into_iter().filter(|span| span.name == name);
+                let others = Population::Spans(format!("name = {}", literal(name)));
+                (own.map(|span| span.request).collect(), others)
+            }
+            None => {
+                let records = errors.kept.iter().map(|error| Request {
+                    attributes: [Arc::new(error.attributes.clone()), error.resource.clone()],
+                    weight: 1.0,
+                });
+                (records.collect(), Population::Logs)
+            }
+        };
+        for request in &mut failing {
+            request.weight *= errors.times.len() as f64 / errors.kept.len() as f64;
+        }
+
+        let (others, millis) = self.sample(&population, time, &errors.traces).await?;
+        Ok(Period {
+            failing,
+            others,
+            millis,
+        })
+    }
+
+    /// Returns the request in which each error happened. A trace may enter the service more than
+    /// once, and its other requests have not failed.
+    async fn failed_requests(
+        &self,
+        errors: &Occurrences,
+        (from, to): (i64, i64),
+    ) -> Result<Vec<Sampled>> {
+        let traced = errors
+            .kept
+            .iter()
+            .filter(|error| !error.trace_id.is_empty());
+        let span_of =
+            HashMap::<_, _>::from_iter(traced.map(|error| (&error.trace_id, &error.span_id)));
+        if span_of.is_empty() {
+            return Ok(Vec::new());
+        }
+        let traces = Vec::from_iter(span_of.keys().map(|id| literal(id))).join(", ");
+        let spans = self.entry_spans((from - LONGEST_REQUEST, to));
+        let mut spans = self
+            .read(&format!("{spans} AND trace_id IN ({traces})"), true, 1.0)
+            .await?;
+
+        spans.sort_by_cached_key(|span| {
+            let is_named = span_of.get(&span.trace_id) == Some(&&span.span_id);
+            (
+                span.trace_id.clone(),
+                !is_named,
+                !span.has_failed,
+                -span.nanos,
+            )
+        });
+        spans.dedup_by(|later, first| later.trace_id == first.trace_id);
+        Ok(spans)
+    }
+
+    /// Returns the p95 latency of the hour before the problem in nanoseconds, if it had requests.
+    async fn usual_p95(&self) -> Result<Option<i64>> {
         let query = format!(
-            "SELECT CAST(approx_percentile_cont(duration_ns, 0.95) AS BIGINT) FROM spans WHERE {spans} AND {}",
-            self.entry
+            "SELECT CAST(approx_percentile_cont(duration_ns, 0.95) AS BIGINT) AS p95 FROM spans WHERE {}",
+            self.entry_spans(self.hour_before())
         );
-        Ok(self
+        let mut rows = self
             .reader
-            .select(query)
-            .await?
-            .pop()
-            .and_then(|[p95]| p95.parse().ok())
-            .unwrap_or(i64::MAX))
+            .select(&query, |row| row.optional_int("p95"))
+            .await?;
+        Ok(rows.pop().flatten())
     }
 
-    /// Builds the SQL for the entry spans of a period. With `slow`, slow spans count as failed.
-    /// Otherwise a span fails if it or its trace has an error in this service.
-    fn spans(&self, period: (i64, i64), slow: Option<i64>) -> String {
-        let (spans, logs) = (
-            during(self.service, "start_time", period),
-            during(self.service, "time", period),
-        );
-        let (failed, join) = match slow {
-            Some(nanos) => (format!("duration_ns > {nanos}"), String::new()),
-            None => (
-                "status_code = 'error' OR logged IS NOT NULL".into(),
+    /// Samples a population without the given traces. Also returns the milliseconds that its rows
+    /// cover.
+    async fn sample(
+        &self,
+        population: &Population,
+        period: (i64, i64),
+        without: &HashSet<String>,
+    ) -> Result<(Vec<Request>, f64)> {
+        let (table, time, rows) = match population {
+            Population::Spans(only) => (
+                "spans",
+                "start_time",
+                format!("{} AND {only}", self.entry_spans(period)),
+            ),
+            Population::Logs => (
+                "logs",
+                "time",
                 format!(
-                    "LEFT JOIN (SELECT DISTINCT trace_id AS logged FROM logs WHERE {logs} AND {ERROR_LINE}) AS errors ON logged = trace_id"
+                    "{} AND NOT {}",
+                    self.service.during("time", period),
+                    error_line()
                 ),
             ),
         };
-        format!(
-            "SELECT name, trace_id, start_time AS seen, attributes, resource, trace_state, events, \
-             ({failed}) AS failed FROM spans {join} WHERE {spans} AND {}",
-            self.entry
-        )
+        let query =
+            format!("SELECT count(*) AS total, min({time}) AS oldest FROM {table} WHERE {rows}");
+        let count = |row: Row<'_>| Ok((row.count("total")?, row.optional_time("oldest")?));
+        let Some((total, Some(oldest))) = self.reader.select(&query, count).await?.pop() else {
+            return Ok(Default::default());
+        };
+
+        let share = SAMPLE as f64 / total.max(SAMPLE) as f64;
+        let rows = format!("{rows} AND random() < {share:e}");
+        let mut sampled = self.read(&rows, table == "spans", share).await?;
+        // Keep one row per trace, so that retries count as one request.
+        let mut seen = HashSet::new();
+        sampled.retain(|row| {
+            row.trace_id.is_empty()
+                || !without.contains(&row.trace_id) && seen.insert(row.trace_id.clone())
+        });
+        let requests = sampled.into_iter().map(|row| row.request);
+        Ok((requests.collect(), (period.1 - oldest) as f64))
     }
 
-    fn logs(&self, period: (i64, i64)) -> String {
-        let logs = during(self.service, "time", period);
-        format!(
-            "SELECT trace_id, time AS seen, attributes, resource, '' AS trace_state, '' AS events, \
-             ({ERROR_LINE}) AS failed FROM logs WHERE {logs}"
-        )
-    }
-
-    /// Samples the failing rows and the other rows. `least` gives the minimum count of each kind.
-    /// With fewer rows, nothing is sampled.
-    async fn sample(
-        &self,
-        rows: &str,
-        (_, end): (i64, i64),
-        least: (usize, usize),
-    ) -> Result<Period, String> {
+    /// Reads the spans or log records that meet a condition. They are this share of all rows.
+    async fn read(&self, condition: &str, of_spans: bool, share: f64) -> Result<Vec<Sampled>> {
+        let own = match of_spans {
+            true => format!(
+                "name, trace_state, status_code = 'error' AS has_failed, duration_ns, \
+                 CASE WHEN contains(events, '{FLAG_KEY}') THEN events END AS flags FROM spans"
+            ),
+            false => "'' AS name, '' AS trace_state, false AS has_failed, 0 AS duration_ns, '' AS flags FROM logs".into(),
+        };
         let query = format!(
-            "SELECT count(*) FILTER (WHERE failed) AS bad, count(*) FILTER (WHERE NOT failed) AS good, {} FROM ({rows})",
-            millis("min(seen)")
+            "SELECT trace_id, span_id, attributes, resource, {own} WHERE {condition} LIMIT {}",
+            2 * SAMPLE
         );
-        let Some([failing, others, first]) = self.reader.select(query).await?.pop() else {
-            return Ok(Period::default());
-        };
-        let mut period = Period {
-            millis: (end - number::<i64>(&first)) as f64,
-            ..Period::default()
-        };
-        if number::<usize>(&failing) < least.0 || number::<usize>(&others) < least.1 {
-            return Ok(period);
-        }
-        let mut parsed: HashMap<String, Arc<Labels>> = HashMap::new();
-        for (condition, count, sample) in [
-            ("failed", failing, &mut period.failing),
-            ("NOT failed", others, &mut period.others),
-        ] {
-            // Remove stack traces. They are never reported as a cause, and would use too much
-            // memory.
-            let [attributes, events] = ["attributes", "events"].map(|json| {
-                format!(r#"regexp_replace({json}, '"exception\.stacktrace":"([^"\\]|\\.)*"', '"exception":""')"#)
-            });
-            let share = SAMPLE as f64 / number::<f64>(&count).max(SAMPLE as f64);
-            let query = format!(
-                "SELECT trace_id, {attributes}, resource, trace_state, \
-                 CASE WHEN contains(events, '{FLAG_KEY}') THEN {events} END FROM ({rows}) WHERE {condition} AND random() < {share:e}"
-            );
-            let mut rows = self.reader.select::<5>(query).await?;
-            // Keep one row per trace, so that retries count as one request.
-            rows.sort();
-            rows.dedup_by(|[a, ..], [b, ..]| a == b && !a.is_empty());
-            let mut parse = |json| {
-                parsed
-                    .entry(json)
-                    .or_insert_with_key(|json| Arc::new(values(json)))
-                    .clone()
-            };
-            for [_, own, resource, trace_state, events] in rows {
-                let mut own = parse(own);
-                flags(&events)
-                    .for_each(|(flag, result)| _ = Arc::make_mut(&mut own).insert(flag, result));
-                let weight = stands_for(&trace_state, &own) / share;
-                sample.push(Request {
-                    attributes: [own, parse(resource)],
+
+        let mut resources: HashMap<String, Arc<Labels>> = HashMap::new();
+        let read = |row: Row<'_>| {
+            let mut own = scalars(row.text("attributes")?);
+            own.retain(|key, _| !key.starts_with("exception"));
+            split_url(&mut own);
+            own.extend(flags(row.text("flags")?));
+            let resource = resources.entry(row.text("resource")?.to_owned());
+            let resource = resource.or_insert_with_key(|json| Arc::new(scalars(json)));
+
+            let weight = stands_for(row.text("trace_state")?, &own) / share;
+            Ok(Sampled {
+                request: Request {
+                    attributes: [Arc::new(own), resource.clone()],
                     weight,
-                });
-            }
-        }
-        Ok(period)
+                },
+                name: row.text("name")?.to_owned(),
+                trace_id: row.text("trace_id")?.to_owned(),
+                span_id: row.text("span_id")?.to_owned(),
+                has_failed: row.flag("has_failed")?,
+                nanos: row.int("duration_ns")?,
+            })
+        };
+        self.reader.select(&query, read).await
     }
 }
 
@@ -186,24 +296,10 @@ fn flags(events: &str) -> impl Iterator<Item = (String, String)> {
         .unwrap_or_default()
         .into_iter()
         .filter_map(|event| {
-            let mut told = values(&event["attributes"].to_string());
+            let mut told = scalars(&event["attributes"].to_string());
             Some((
                 format!("flag.{}", told.get(FLAG_KEY)?),
                 FLAG_RESULTS.iter().find_map(|key| told.remove(*key))?,
             ))
         })
-}
-
-/// Returns the scalar attributes of a JSON object, as texts.
-fn values(json: &str) -> Labels {
-    let text = |(key, value)| match value {
-        Value::String(text) => Some((key, text)),
-        Value::Bool(_) | Value::Number(_) => Some((key, value.to_string())),
-        _ => None,
-    };
-    serde_json::from_str::<serde_json::Map<String, Value>>(json)
-        .unwrap_or_default()
-        .into_iter()
-        .filter_map(text)
-        .collect()
 }

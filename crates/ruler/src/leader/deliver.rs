@@ -9,6 +9,7 @@ use bonghwa_cluster::seam;
 
 use super::plan::{Delivery, Planner};
 use super::{Complaints, LEASE, Leader, SECOND};
+use crate::error::Result;
 use crate::store::{LOGS, PACES, tenant_of};
 use crate::{metrics, now};
 
@@ -47,11 +48,7 @@ pub(super) async fn run(leader: &Arc<Leader>) {
     }
 }
 
-async fn pass(
-    leader: &Arc<Leader>,
-    planner: &mut Planner,
-    sending: &mut Sending,
-) -> Result<(), String> {
+async fn pass(leader: &Arc<Leader>, planner: &mut Planner, sending: &mut Sending) -> Result<()> {
     // Read the catalog after this step, so that it includes the writes of the finished tasks.
     sending.retain(|_, (task, _)| !task.is_finished());
     let (catalog, now) = (leader.shared.store.view.current(), now());

@@ -12,6 +12,7 @@ use http::Method;
 use serde_json::json;
 
 use super::{Complaints, LEASE, Leader, SECOND};
+use crate::error::{Result, RulerError};
 use crate::store::{self, HISTORY, tenant_of};
 use crate::{MINUTE, now};
 
@@ -42,7 +43,13 @@ async fn heartbeat(leader: Arc<Leader>, url: String) {
     loop {
         let beat = async {
             leader.shared.store.confirm(LEASE).await?;
-            call(client.request(Method::GET, &url).await?).await
+            call(
+                client
+                    .request(Method::GET, &url)
+                    .await
+                    .map_err(RulerError::Call)?,
+            )
+            .await
         };
         complaints.note("the heartbeat failed", beat.await);
         seam::sleep(30 * SECOND).await;
@@ -84,14 +91,19 @@ async fn forward(leader: Arc<Leader>, at: usize, url: String) {
                 call(
                     client
                         .request(Method::POST, &url)
-                        .await?
+                        .await
+                        .map_err(RulerError::Call)?
                         .header("x-scope-orgid", tenant.as_str())
                         .json(&body),
                 )
                 .await
             };
             let result = post.await;
-            leader.report(TenantId::default_tenant(), &name, result.clone().err());
+            leader.report(
+                TenantId::default_tenant(),
+                &name,
+                result.as_ref().err().map(ToString::to_string),
+            );
             if complaints.note(&name, result) {
                 sent.extend(batch.iter().map(|(_, alert)| (state(alert), now)));
             }
@@ -111,7 +123,7 @@ fn postable(leader: &Leader, alert: &Alert, now: i64) -> serde_json::Value {
     })
 }
 
-async fn call(request: reqwest::RequestBuilder) -> Result<(), String> {
+async fn call(request: reqwest::RequestBuilder) -> Result<()> {
     let answer = request
         .timeout(10 * SECOND)
         .send()
@@ -119,5 +131,5 @@ async fn call(request: reqwest::RequestBuilder) -> Result<(), String> {
         .and_then(reqwest::Response::error_for_status);
     answer
         .map(drop)
-        .map_err(|error| describe(&error.without_url()))
+        .map_err(|error| RulerError::Call(describe(&error.without_url())))
 }

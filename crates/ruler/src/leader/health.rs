@@ -10,7 +10,7 @@ use bonghwa_protocol::v1::{self, NodeState};
 use super::Leader;
 use crate::active::{Active, Timing};
 use crate::rules::link_runbook;
-use crate::store::{ALERTS, GROUPS, HEALTH, STATUS, put_alert, tenant_of};
+use crate::store::{ALERTS, ERROR_GROUPS, GROUPS, HEALTH, SILENCES, STATUS, put_alert, tenant_of};
 use crate::{MINUTE, now};
 
 pub(super) const ALERT: &str = "BonghwaUnhealthy";
@@ -18,13 +18,14 @@ pub(super) const ALERT: &str = "BonghwaUnhealthy";
 const TROUBLE_LASTS: i64 = 15 * MINUTE;
 
 /// A problem's tenant, its source, and a message.
-type Problem = (TenantId, String, String);
+pub(super) type Problem = (TenantId, String, String);
 
 /// Returns the writes that update Bonghwa's own alerts to match its current problems.
 pub(super) fn check(
     leader: &Leader,
     catalog: &Catalog,
     files: BTreeMap<String, String>,
+    undecodable: Vec<Problem>,
 ) -> Vec<v1::Record> {
     let (site, now) = (&leader.shared.options.site, now());
     let files = files
@@ -39,7 +40,17 @@ pub(super) fn check(
         .collect();
     // Some problems must last a while before they fire, so that a half-saved file or a restart
     // raises no alert.
-    let kinds: [(&str, &str, &str, i64, Vec<Problem>); 5] = [
+    let kinds: [(&str, &str, &str, i64, Vec<Problem>); 6] = [
+        (
+            "record",
+            site.locale.pick(
+                "A stored record cannot be read",
+                "저장된 레코드를 읽을 수 없습니다",
+            ),
+            "warning",
+            0,
+            undecodable,
+        ),
         (
             "block",
             site.locale.pick("A block is damaged", "블록 손상"),
@@ -131,6 +142,24 @@ pub(super) fn check(
         }
     }
     records
+}
+
+/// Returns the first record of each table that the ruler has to skip.
+pub(super) fn undecodable_records(catalog: &Catalog) -> Vec<Problem> {
+    let tables = [
+        ALERTS.undecodable(catalog),
+        SILENCES.undecodable(catalog),
+        GROUPS.undecodable(catalog),
+        ERROR_GROUPS.undecodable(catalog),
+    ];
+    let first = tables
+        .into_iter()
+        .filter_map(|records| records.into_iter().next());
+    let problem = |(key, error): (String, String)| {
+        let tenant = tenant_of(key.split_once('/').map_or("", |(_, rest)| rest));
+        (tenant, key, error)
+    };
+    first.map(problem).collect()
 }
 
 /// Returns the first failing rule of each group.

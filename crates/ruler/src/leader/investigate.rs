@@ -9,8 +9,9 @@ use bonghwa_cluster::{Catalog, seam};
 
 use super::{Leader, SECOND};
 use crate::cause::{Case, Symptom};
+use crate::errors::GROUP_LABEL;
 use crate::now;
-use crate::store::{ALERTS, EVIDENCE, tenant_of};
+use crate::store::{ALERTS, ERROR_GROUPS, EVIDENCE, tenant_of};
 
 /// The maximum time that a notification waits for the investigation of its alert, in milliseconds.
 pub(super) const PATIENCE: i64 = 1000;
@@ -21,8 +22,14 @@ const CONCURRENT: usize = 2;
 
 /// Returns whether an alert has just fired, and its investigation has no result yet.
 pub(super) fn is_awaited(catalog: &Catalog, alert: &Alert, now: i64) -> bool {
+    // The alert of an error group already has its example, so it waits less.
+    let patience = if alert.labels.contains_key(GROUP_LABEL) {
+        PATIENCE / 2
+    } else {
+        PATIENCE
+    };
     Symptom::of(alert).is_some()
-        && now - alert.starts_at() < PATIENCE
+        && now - alert.starts_at() < patience
         && !EVIDENCE.has(catalog, &alert.id)
 }
 
@@ -83,8 +90,14 @@ async fn investigate(leader: Arc<Leader>, key: String, alert: Alert) {
         }
     };
     let investigation = async {
-        let reader = leader.shared.data.of([tenant_of(&key)]);
-        let case = Case::open(&reader, &alert, leader.shared.options.site.locale, now()).await?;
+        let tenant = tenant_of(&key);
+        let reader = leader.shared.data.of([tenant.clone()]);
+        let catalog = leader.shared.store.view.current();
+        let groups = |id: &str| ERROR_GROUPS.get(&catalog, &format!("{tenant}/{id}"));
+        let locale = leader.shared.options.site.locale;
+        let Some(case) = Case::open(&reader, &alert, &groups, locale, now()).await? else {
+            return Ok(());
+        };
         let mut whole = std::pin::pin!(case.evidence());
         let evidence = match seam::timeout(SECOND * 2 / 3, &mut whole).await {
             Ok(Ok(evidence)) => evidence,
@@ -107,7 +120,7 @@ async fn investigate(leader: Arc<Leader>, key: String, alert: Alert) {
         tracing::warn!(
             alert = alert.title(),
             service = alert.service(),
-            error,
+            %error,
             "the cause was not looked for"
         );
     }

@@ -20,6 +20,7 @@ use bonghwa_model::TenantId;
 use bonghwa_protocol::v1::{self, command::Kind};
 use parking_lot::Mutex;
 
+use crate::error::Result;
 use crate::metrics;
 use crate::ruler::{Shared, WORK};
 use crate::store::LEADER;
@@ -86,13 +87,18 @@ impl Leader {
     async fn keep_house(self: Arc<Self>) {
         let (mut publisher, mut complaints) =
             (publish::Publisher::default(), <[Complaints; 2]>::default());
+        let mut undecodable = Vec::new();
         for round in 0u64.. {
             complaints[0].note(
                 "the rule files are not published",
                 publisher.follow(&self).await,
             );
             let catalog = self.shared.store.view.current();
-            let mut records = health::check(&self, &catalog, publisher.problems());
+            if round.is_multiple_of(60) {
+                undecodable = health::undecodable_records(&catalog);
+            }
+            let mut records =
+                health::check(&self, &catalog, publisher.problems(), undecodable.clone());
             records.extend(sweep::orphans(&catalog));
             if round.is_multiple_of(60) {
                 records.extend(sweep::expired(&catalog));
@@ -134,7 +140,7 @@ impl Leader {
         !self.shared.is_stopping() && self.is_eligible() && self.is_vacant()
     }
 
-    async fn acquire(&self) -> Result<(), String> {
+    async fn acquire(&self) -> Result<()> {
         let store = &self.shared.store;
         // Try an empty write before taking the lease. It fails without side effects while the
         // cluster has older nodes.
@@ -148,7 +154,7 @@ impl Leader {
         self.write(vec![LEADER.put("", &store.node)]).await
     }
 
-    async fn write(&self, records: Vec<v1::Record>) -> Result<(), String> {
+    async fn write(&self, records: Vec<v1::Record>) -> Result<()> {
         self.shared.store.write(LEASE, records).await
     }
 
@@ -168,15 +174,15 @@ struct Complaints(Option<String>);
 
 impl Complaints {
     /// Logs the error if it is new. Returns whether the result is `Ok`.
-    fn note(&mut self, what: &str, result: Result<(), String>) -> bool {
-        if let Some(error) = result
+    fn note(&mut self, what: &str, result: Result<(), impl std::fmt::Display>) -> bool {
+        let error = result.err().map(|error| error.to_string());
+        if let Some(error) = error
             .as_ref()
-            .err()
             .filter(|error| self.0.as_ref() != Some(*error))
         {
             tracing::warn!("{what}: {error}");
         }
-        self.0 = result.err();
+        self.0 = error;
         self.0.is_none()
     }
 }

@@ -10,12 +10,11 @@ use bonghwa_promconfig::{Text, file};
 use bonghwa_protocol::v1;
 
 use super::Leader;
-use crate::rules::{Provenance, PublishedGroup};
-use crate::store::{ALERTS, GROUPS, ROUTING, tenant_of};
+use crate::error::{Result, RulerError};
+use crate::rules::{PACK_NAMESPACE, Provenance, PublishedGroup};
+use crate::store::{ALERTS, GROUPS, PACK, ROUTING, tenant_of};
 use crate::{RuleFile, now, rule_files};
 
-/// The namespace of the built-in rules. No file has this name, because files end in `.yml`.
-const PACK: &str = "rule-pack";
 /// How long a rule file may be empty or missing before its alerts end, in milliseconds. Programs
 /// empty or remove a file before they rewrite it.
 const REWRITE: i64 = 10_000;
@@ -51,12 +50,12 @@ impl Publisher {
     }
 
     /// Reads the files, and publishes what changed.
-    pub async fn follow(&mut self, leader: &Leader) -> Result<(), String> {
+    pub async fn follow(&mut self, leader: &Leader) -> Result<()> {
         self.follow_receivers(leader).await;
         let rules = leader.shared.options.rules.clone();
         let texts = seam::blocking(move || rules.as_deref().map(read_texts).transpose())
             .await
-            .ok_or("the process stops")?;
+            .ok_or(RulerError::Stopping)?;
         let catalog = leader.shared.store.view.current();
         let routing = leader
             .config
@@ -70,9 +69,24 @@ impl Publisher {
                 ])
                 .await?;
         }
-        let texts = texts.inspect_err(|error| {
-            (self.published, self.rule_problems) = (None, [("rules".into(), error.clone())].into())
-        })?;
+        // The ruler that evaluates a built-in group may have no configuration of its own.
+        let pack = leader.shared.options.pack.as_ref();
+        let pack = pack.map_or(PACK.remove(""), |pack| PACK.put("", pack));
+        if catalog
+            .records()
+            .get(&pack.key)
+            .cloned()
+            .unwrap_or_default()
+            != pack.value
+        {
+            leader.write(vec![pack]).await?;
+        }
+        let texts = texts
+            .inspect_err(|error| {
+                (self.published, self.rule_problems) =
+                    (None, [("rules".into(), error.clone())].into())
+            })
+            .map_err(RulerError::Rule)?;
         let inputs = (texts.unwrap_or_default(), tenants(leader, &catalog));
         if !self.awaits_rewrite(&inputs.0, now()) && self.published.as_ref() != Some(&inputs) {
             let files = self.parse(leader, &inputs.0);
@@ -148,7 +162,7 @@ impl Publisher {
             options
                 .pack
                 .as_ref()
-                .map(|pack| (PACK.to_owned(), pack.rules(&options.site))),
+                .map(|pack| (PACK_NAMESPACE.to_owned(), pack.rules(&options.site))),
         );
         for (name, file) in &files {
             file.problems

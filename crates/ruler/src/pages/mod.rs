@@ -2,6 +2,8 @@
 //! work behind a prefix.
 
 mod alert;
+mod errors;
+mod instance;
 mod overview;
 mod telemetry;
 
@@ -16,6 +18,7 @@ use http::{StatusCode, header};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use crate::api::{Api, Call, Routes};
+use crate::service::Service;
 
 /// Returns the pages that messages link to. They need no credentials, and they may have a listener
 /// of their own.
@@ -26,6 +29,7 @@ pub fn linked_pages(api: Arc<Api>) -> Router {
             "/alerts/{id}/silence",
             get(alert::confirm).post(alert::silence),
         )
+        .route("/alerts/{id}/decide", post(alert::decide))
         .route("/runbooks/{name}", get(runbook_page));
     routes.with_state(api)
 }
@@ -76,10 +80,24 @@ fn missing(locale: Locale) -> Response {
 
 fn state(alert: &Alert, locale: Locale, now: i64) -> &'static str {
     match (alert.is_resolved(now), alert.fired_at) {
+        (true, _) if alert.is_closed() => locale.pick("⚪ Closed", "⚪ 종료"),
         (true, _) => locale.pick("✅ Resolved", "✅ 해결"),
         (false, Some(_)) => locale.pick("🔴 Firing", "🔴 발생"),
         (false, None) => locale.pick("🟡 Pending", "🟡 대기"),
     }
+}
+
+/// Returns the name of an alert's service, with its environment and cluster.
+fn service_name(alert: &Alert) -> String {
+    let Service {
+        environment,
+        cluster,
+        ..
+    } = Service::of_labels(&alert.labels);
+    let mut parts = vec![alert.service(), &environment, &cluster];
+    parts.retain(|part| !part.is_empty());
+    parts.dedup();
+    parts.join(" · ")
 }
 
 /// Renders a built-in runbook. Its Markdown is trusted, because it is part of Bonghwa.

@@ -5,9 +5,10 @@ use axum::response::{IntoResponse, Redirect, Response};
 use bonghwa_alerting::clip;
 use maud::{Markup, html};
 
-use super::{page, state};
+use super::{page, service_name, state};
 use crate::api::{self, Answer, Call};
-use crate::cause::ERROR_LINE;
+use crate::errors::error_line;
+use crate::rows::Row;
 use crate::store::{self, ALERTS, SILENCES};
 
 const MAX_ROWS: usize = 200;
@@ -32,7 +33,7 @@ pub(super) async fn home(call: Call) -> Response {
         @for alert in alerts.iter().take(MAX_ROWS) {
             p {
                 (state(alert, locale, now)) " · "
-                a href={ "alerts/" (alert.id) } { (clip(alert.title(), 60)) " · " (clip(alert.service(), 60)) }
+                a href={ "alerts/" (alert.id) } { (clip(alert.title(), 60)) " · " (clip(&service_name(alert), 90)) }
                 br; small { (locale.period(alert.starts_at(), None, now)) " · " (clip(alert.summary(), 200)) }
             }
         }
@@ -41,7 +42,7 @@ pub(super) async fn home(call: Call) -> Response {
             pre { "--telegram-bot-token-file FILE\n--telegram-chat-id ID" }
         }
         p { a href="silences" { (locale.pick("Silences", "꺼진 알림")) } }
-        h2 { (locale.pick("Services of the last 5 minutes", "최근 5분의 서비스")) }
+        h2 { (locale.pick("Services of the last 5 minutes", "최근 5분간의 서비스")) }
         (services)
         h2 { (locale.pick("Send data", "데이터 보내기")) }
         pre { "OTEL_EXPORTER_OTLP_ENDPOINT=http://HOST:4318\nOTEL_SERVICE_NAME=checkout\nOTEL_METRIC_EXPORT_INTERVAL=10000" }
@@ -56,20 +57,26 @@ async fn services(call: &Call) -> Result<Markup, String> {
         "Open this page on a querier.",
         "querier 노드에서 이 페이지를 여세요.",
     ))?;
+    let error_line = error_line();
     let query = format!(
         "SELECT service_name, sum(1 - line) AS spans, sum(line) AS lines, sum(error) AS errors FROM ( \
-           SELECT service_name, time, 1 AS line, CAST({ERROR_LINE} AS BIGINT) AS error FROM logs UNION ALL \
+           SELECT service_name, time, 1 AS line, CAST({error_line} AS BIGINT) AS error FROM logs UNION ALL \
            SELECT service_name, start_time AS time, 0 AS line, 0 AS error FROM spans) \
          WHERE time > now() - INTERVAL '5 minutes' GROUP BY 1 ORDER BY 4 DESC, 1 LIMIT {MAX_ROWS}"
     );
-    let rows = data
-        .of(Vec::from_iter(call.tenants.iter().cloned()))
-        .select::<4>(query)
-        .await?;
+    let read = |row: Row<'_>| {
+        let counts = [row.int("spans")?, row.int("lines")?, row.int("errors")?];
+        Ok((clip(row.text("service_name")?, 60), counts))
+    };
+    let reader = data.of(Vec::from_iter(call.tenants.iter().cloned()));
+    let rows = reader
+        .select(&query, read)
+        .await
+        .map_err(|error| error.to_string())?;
     Ok(html! {
         table {
             tr { @for name in locale.pick(["Service", "Spans", "Logs", "Errors"], ["서비스", "스팬", "로그", "오류"]) { th { (name) } } }
-            @for row in rows { tr { @for cell in row { td { (clip(&cell, 60)) } } } }
+            @for (name, counts) in rows { tr { td { (name) } @for count in counts { td { (count) } } } }
         }
     })
 }

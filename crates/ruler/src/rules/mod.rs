@@ -9,8 +9,8 @@ mod test_series;
 mod unit_test;
 
 pub use file::{RuleFile, rule_files};
-pub use pack::Pack;
-pub(crate) use pack::{link_runbook, runbook};
-pub(crate) use rule::{Evaluation, Rule};
+pub(crate) use pack::{NAMESPACE as PACK_NAMESPACE, link_runbook, runbook};
+pub use pack::{Override, Pack};
+pub(crate) use rule::{Evaluation, Outcome, Rule};
 pub(crate) use spec::{GroupSpec, Provenance, PublishedGroup, RuleSpec};
 pub use unit_test::unit_test;

@@ -1,5 +1,6 @@
 # The built-in rules. pack.rs fills in each @NAME@, and takes the annotations that end in _ko for Korean.
 # A series that a Collector's prometheus exporter serves has a prefix, and names its service in exported_job.
+# A rule with a `watcher` is evaluated by code: see watch/mod.rs. Only older rulers use its `expr`.
 groups:
   - name: logs
     language: sql
@@ -11,11 +12,10 @@ groups:
           WHERE severity_number >= 17 AND time > now() - INTERVAL '@ERROR_SECONDS@ seconds' GROUP BY service_name
         labels: { severity: critical }
         annotations:
+          watcher: errors
           investigate: errors
           title: Error logs
           title_ko: 오류 로그
-          summary: '{{ humanize $value }} {{ if eq $value 1.0 }}error{{ else }}errors{{ end }} in @ERROR_WINDOW@'
-          summary_ko: '@ERROR_WINDOW@ 동안 오류 {{ humanize $value }}건'
 
   - name: availability
     interval: 5s
@@ -32,13 +32,21 @@ groups:
           severity: critical
           service: &service '{{ or $labels.exported_job $labels.job | reReplaceAll "^[^/]*/" "" }}'
         annotations:
+          watcher: services
           title: Service down
           title_ko: 서비스 중단
-          summary: No instance sends metrics any more
-          summary_ko: 메트릭을 보내는 인스턴스가 없습니다
+      - alert: InstanceLost
+        expr: &nothing vector(0) > 0
+        labels: { severity: warning }
+        annotations: { watcher: services, title: Instance lost, title_ko: 인스턴스 중단 }
+      - alert: CrashLoop
+        expr: *nothing
+        labels: { severity: critical }
+        annotations: { watcher: services, title: Crash loop, title_ko: 반복 재시작 }
       - alert: ServiceDown
         expr: up{bonghwa_source=""} == 0
         for: 30s
+        keep_firing_for: 30s
         labels: { severity: critical, service: *service }
         annotations:
           title: Service down
@@ -48,6 +56,7 @@ groups:
       - alert: ProbeFailed
         expr: probe_success == 0
         for: 20s
+        keep_firing_for: 30s
         labels: { severity: critical }
         annotations:
           title: Probe failed
@@ -56,48 +65,54 @@ groups:
           summary_ko: 주소가 정상적으로 응답하지 않습니다
 
   - name: performance
-    interval: 15s
+    interval: @EIGHTH_WINDOW@
     rules:
+      - alert: FailedRequests
+        expr: *nothing
+        keep_firing_for: @WINDOW@
+        labels: { severity: critical }
+        annotations: { watcher: requests, investigate: failures, title: Failed requests, title_ko: 요청 실패 }
+      - alert: RequestsStopped
+        expr: *nothing
+        labels: { severity: warning }
+        annotations: { watcher: requests, title: Requests stopped, title_ko: 요청 중단 }
       - alert: HighLatency
         expr: >-
           histogram_quantile(0.95, sum by (le, service, span_name) (
             rate(traces_spanmetrics_latency_bucket{span_kind="SPAN_KIND_SERVER"}[2m]))) > @LATENCY@
           and sum by (service, span_name) (
             increase(traces_spanmetrics_latency_count{span_kind="SPAN_KIND_SERVER"}[2m])) >= 10
-        for: 1m
+        for: @HALF_WINDOW@
+        keep_firing_for: @WINDOW@
         labels: { severity: warning }
         annotations:
+          watcher: requests
           investigate: latency
           title: High latency
           title_ko: 응답 지연
-          summary: p95 {{ humanizeDuration $value }} (limit {{ humanizeDuration @LATENCY@ }})
-          summary_ko: p95 {{ humanizeDuration $value }} (기준 {{ humanizeDuration @LATENCY@ }})
       - alert: HighCpu
         expr: >-
-          (max by (job, instance, exported_job, exported_instance) (
-            jvm_cpu_recent_utilization_ratio or @PREFIX@jvm_cpu_recent_utilization_ratio)
+          ((max by (@INSTANCE@) (jvm_cpu_recent_utilization_ratio or @PREFIX@jvm_cpu_recent_utilization_ratio))
+          * on (@INSTANCE@) group_left (@IDENTITY@) (@RESOURCES@
+            or on (@INSTANCE@) group by (@INSTANCE@) (jvm_cpu_recent_utilization_ratio or @PREFIX@jvm_cpu_recent_utilization_ratio))
           or 1 - avg by (job, instance) (rate(node_cpu_seconds_total{mode="idle"}[3m]))) > @CPU@
         for: 5m
+        keep_firing_for: 2m
         labels: { severity: warning, service: *service }
-        annotations:
-          title: High CPU
-          title_ko: CPU 사용량 높음
-          summary: CPU {{ humanizePercentage $value }} (limit {{ humanizePercentage @CPU@ }})
-          summary_ko: CPU {{ humanizePercentage $value }} (기준 {{ humanizePercentage @CPU@ }})
+        annotations: { title: High CPU, title_ko: CPU 사용량 높음 }
       - alert: HighMemory
         expr: >-
-          (sum by (job, instance, exported_job, exported_instance) (
+          ((sum by (@INSTANCE@) (
             jvm_memory_used_bytes{jvm_memory_type="heap"} or @PREFIX@jvm_memory_used_bytes{jvm_memory_type="heap"})
-          / sum by (job, instance, exported_job, exported_instance) (
-            jvm_memory_limit_bytes{jvm_memory_type="heap"} or @PREFIX@jvm_memory_limit_bytes{jvm_memory_type="heap"})
+          / sum by (@INSTANCE@) (
+            jvm_memory_limit_bytes{jvm_memory_type="heap"} or @PREFIX@jvm_memory_limit_bytes{jvm_memory_type="heap"}))
+          * on (@INSTANCE@) group_left (@IDENTITY@) (@RESOURCES@
+            or on (@INSTANCE@) group by (@INSTANCE@) (jvm_memory_limit_bytes or @PREFIX@jvm_memory_limit_bytes))
           or 1 - node_memory_MemAvailable_bytes / node_memory_MemTotal_bytes) > @MEMORY@
         for: 5m
+        keep_firing_for: 2m
         labels: { severity: warning, service: *service }
-        annotations:
-          title: High memory
-          title_ko: 메모리 사용량 높음
-          summary: Memory {{ humanizePercentage $value }} (limit {{ humanizePercentage @MEMORY@ }})
-          summary_ko: 메모리 {{ humanizePercentage $value }} (기준 {{ humanizePercentage @MEMORY@ }})
+        annotations: { title: High memory, title_ko: 메모리 사용량 높음 }
       - alert: CertificateExpiring
         expr: floor((probe_ssl_earliest_cert_expiry - time()) / 86400) < 14
         labels: { severity: warning }

@@ -3,15 +3,18 @@
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
-use bonghwa_alerting::{Alert, Labels, clip};
+use bonghwa_alerting::{Alert, Labels, Locale, clip};
 use bonghwa_gotemplate::{self as gotemplate, Context, Template, Value, object, text};
 use bonghwa_promconfig::{Span, Text};
 use bonghwa_timeseries::{self as promql, METRIC_NAME, Point, STALE_BITS, Sample};
 
+use super::Pack;
 use super::language::{self, Expression};
 use super::spec::{GroupSpec, NoData, RuleSpec};
 use crate::active::{Active, Found, Timing};
 use crate::data::Source;
+use crate::service::with_identity;
+use crate::watch::{Findings, WATCHER};
 
 /// The maximum number of alerts per rule. Their number and text size are limited because meta
 /// stores them all.
@@ -20,6 +23,8 @@ const MAX_ALERT_BYTES: usize = 8 << 20;
 const MAX_TEXT: usize = 16_384;
 /// The maximum number of distinct `query` calls in the templates of one evaluation.
 const MAX_QUERIES: usize = 1000;
+
+const PARTIAL: &str = "some ingesters cannot be reached, so data is missing: see /ring";
 
 /// The variables that Prometheus gives each template.
 const VARIABLES: &str = "{{$value := .Value}}{{$labels := .Labels}}{{$externalURL := .ExternalURL}}{{$externalLabels := .ExternalLabels}}";
@@ -47,6 +52,8 @@ pub(crate) struct Evaluation<'a> {
     pub time: i64,
     pub external_labels: &'a Labels,
     pub external_url: &'a str,
+    /// The settings of the rule pack, if the rule belongs to it.
+    pub pack: Option<(&'a Pack, Locale)>,
 }
 
 /// The results of an evaluation that must be stored.
@@ -126,8 +133,7 @@ impl Rule {
                 self.limit
             ));
         }
-        outcome.problem = partial
-            .then(|| "some ingesters cannot be reached, so data is missing: see /ring".into());
+        outcome.problem = partial.then(|| PARTIAL.into());
         if self.spec.record.is_empty() {
             let keeps = partial || samples.is_empty() && self.spec.no_data == NoData::Keep;
             if samples.is_empty() && !partial && self.spec.no_data == NoData::Alert {
@@ -137,12 +143,7 @@ impl Rule {
                 });
             }
             let found = self.alerts(&samples, at, &mut outcome.problem).await?;
-            let [hold, keep_firing] = [self.spec.r#for, self.spec.keep_firing_for]
-                .map(|span| span.map_or(0, Span::millis));
-            outcome.alerts =
-                self.active
-                    .update(found, keeps, Timing { hold, keep_firing }, at.time);
-            outcome.samples = self.active.iter().flat_map(alert_series).collect();
+            self.update(found, keeps, at, &mut outcome);
         } else if partial {
             // Record nothing from partial data, because the wrong value would be stored
             // permanently.
@@ -150,6 +151,77 @@ impl Rule {
         } else {
             outcome.samples = self.recorded(samples)?;
         }
+        self.mark_stale(&mut outcome);
+        Ok(outcome)
+    }
+
+    /// Returns the name of the watcher that finds the rule's alerts, in place of its expression.
+    pub fn watcher(&self) -> Option<&str> {
+        self.spec.annotations.get(WATCHER).map(|name| &*name.0)
+    }
+
+    /// Applies the findings of the rule's watcher.
+    pub fn apply(&mut self, findings: &Findings, at: &Evaluation<'_>) -> Outcome {
+        let constant = |texts: &BTreeMap<String, Text>| {
+            let own = texts
+                .iter()
+                .filter(|(name, Text(text))| *name != WATCHER && !text.contains("{{"));
+            Labels::from_iter(own.map(|(name, Text(text))| (name.clone(), text.clone())))
+        };
+        let mut found = Found::new();
+        let own = findings
+            .alerts
+            .iter()
+            .filter(|finding| finding.rule == self.spec.alert);
+        for finding in own.take(self.limit) {
+            let mut labels = constant(&self.spec.labels);
+            labels.insert("alertname".into(), self.spec.alert.clone());
+            labels.extend(finding.labels.clone());
+            let mut annotations = constant(&self.spec.annotations);
+            annotations.extend(finding.annotations.clone());
+            found.insert(labels, (finding.value.clone(), annotations));
+        }
+
+        if !findings.is_partial {
+            self.active.annotate_missing(&found, &findings.endings);
+        }
+        let mut outcome = Outcome {
+            time: at.time,
+            problem: findings.is_partial.then(|| PARTIAL.into()),
+            ..Outcome::default()
+        };
+        self.update(found, findings.is_partial, at, &mut outcome);
+        self.mark_stale(&mut outcome);
+        outcome
+    }
+
+    fn update(
+        &mut self,
+        mut found: Found,
+        keeps: bool,
+        at: &Evaluation<'_>,
+        outcome: &mut Outcome,
+    ) {
+        if let Some((pack, locale)) = at.pack {
+            // A watcher names the service itself, and leaves the labels of an older ruler alone.
+            if self.watcher().is_none() {
+                found = found
+                    .into_iter()
+                    .map(|(labels, rest)| (with_identity(labels), rest))
+                    .collect();
+            }
+            found = pack.adjust(found, locale);
+        }
+        let timing = Timing {
+            hold: self.spec.r#for.map_or(0, Span::millis),
+            keep_firing: self.spec.keep_firing_for.map_or(0, Span::millis),
+        };
+        outcome.alerts = self.active.update(found, keeps, timing, at.time);
+        outcome.samples = self.active.iter().flat_map(alert_series).collect();
+    }
+
+    /// Ends the series that the last evaluation wrote, and this one does not.
+    fn mark_stale(&mut self, outcome: &mut Outcome) {
         let before = std::mem::replace(
             &mut self.written,
             outcome.samples.iter().map(|s| s.labels.clone()).collect(),
@@ -161,7 +233,6 @@ impl Rule {
             labels,
             point: Point::Float(f64::from_bits(STALE_BITS)),
         }));
-        Ok(outcome)
     }
 
     fn recorded(&self, mut samples: Vec<Sample>) -> Result<Vec<Sample>, String> {

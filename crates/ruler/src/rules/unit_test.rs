@@ -148,6 +148,7 @@ impl Test {
         for time in (0..=times.map(millis).max().unwrap_or(0)).step_by(step as usize) {
             for rule in &mut rules {
                 let at = Evaluation {
+                    pack: None,
                     source: &series,
                     time: start + time,
                     external_labels: &self.external_labels,

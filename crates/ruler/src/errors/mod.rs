@@ -1,0 +1,16 @@
+//! Error groups. `occurrence` reads errors from logs and spans, and `duplicates` finds those that
+//! report one failure twice. `groups` sorts them into the groups of a tenant, and each `group`
+//! decides when it is worth a message.
+
+mod duplicates;
+mod group;
+mod groups;
+mod occurrence;
+
+pub(crate) use duplicates::Duplicates;
+pub(crate) use group::{Decision, ErrorGroup, Pass, Reason, Sample, State};
+pub(crate) use groups::{Groups, OVERFLOW};
+pub(crate) use occurrence::{Occurrence, error_line, read_period, read_signal};
+
+/// The label with the id of an alert's error group.
+pub(crate) const GROUP_LABEL: &str = "error_group";

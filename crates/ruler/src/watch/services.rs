@@ -1,0 +1,459 @@
+//! `ServiceDown`, `InstanceLost` and `CrashLoop`: follows the heartbeats of instances that push
+//! metrics, and the services behind a Collector's `prometheus` exporter.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bonghwa_alerting::{Alert, Labels, annotation, clip, rfc3339};
+use bonghwa_model::heartbeat;
+use bonghwa_timeseries::{Params, Value};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::instance::{self, Instance, RESTART_WINDOW};
+use super::{Check, Finding, Findings, Watcher};
+use crate::data::{Source, scalars};
+use crate::error::{Result, RulerError};
+use crate::rows::Row;
+use crate::service::Service;
+use crate::{HOUR, MINUTE};
+
+const DOWN: &str = "ServiceDown";
+const LOST: &str = "InstanceLost";
+const CRASH_LOOP: &str = "CrashLoop";
+
+const MIN_RESTARTS: usize = 3;
+/// A service that served requests is back with its next one, or this long after its start.
+const START_WAIT: i64 = 5 * MINUTE;
+/// A heartbeat may become visible this long after its time.
+const SETTLE: i64 = 15_000;
+
+#[derive(Default)]
+pub(super) struct Services {
+    /// Each instance with its service, by a hash of its resource.
+    instances: HashMap<u64, (Service, Instance)>,
+    read_at: Option<i64>,
+    /// Whether a service has served requests, and when that was checked.
+    serves: HashMap<Service, (bool, i64)>,
+}
+
+#[async_trait]
+impl Watcher for Services {
+    async fn check(&mut self, check: &Check<'_>) -> Result<Findings> {
+        let mut findings = Findings::default();
+        if self.read_heartbeats(check).await? || exported(check, &mut findings).await? {
+            return Ok(Findings::partial());
+        }
+
+        let mut services: BTreeMap<&Service, Vec<&Instance>> = BTreeMap::new();
+        for (service, instance) in self.instances.values() {
+            services.entry(service).or_default().push(instance);
+        }
+        self.serves
+            .retain(|service, _| services.contains_key(service));
+
+        for (service, all) in &services {
+            let mut watched = Watched {
+                check,
+                service,
+                all,
+                serves: &mut self.serves,
+            };
+            findings.alerts.extend(watched.down().await?);
+            findings.alerts.extend(watched.crash_loop().await?);
+            findings.alerts.extend(watched.lost());
+        }
+
+        let pushed = check
+            .active
+            .iter()
+            .filter(|alert| alert.label("exported_job").is_empty());
+        for alert in pushed {
+            let known = services
+                .iter()
+                .filter(|(service, _)| is_about(alert, service));
+            let known = Vec::from_iter(known.flat_map(|(_, all)| all).copied());
+            ending(alert, &known, check, &mut findings);
+        }
+        Ok(findings)
+    }
+}
+
+impl Services {
+    /// Reads the new heartbeats. Returns whether some could not be reached.
+    async fn read_heartbeats(&mut self, check: &Check<'_>) -> Result<bool> {
+        if !check.pack.push_up.enabled {
+            self.instances.clear();
+            return Ok(false);
+        }
+        let oldest = check.now - check.pack.push_up.forget_after.as_millis() as i64;
+        let since = self.read_at.map_or(oldest, |at| oldest.max(at - SETTLE));
+        let query = format!(
+            "SELECT service_name, resource, time FROM metrics \
+             WHERE name = '{}' AND scope_name = '{}' AND time > '{}'",
+            heartbeat::METRIC,
+            heartbeat::SCOPE,
+            rfc3339(since),
+        );
+
+        let mut read = |row: Row<'_>| {
+            let name = row.text("service_name")?;
+            let resource = row.text("resource")?;
+            let time = row.time("time")?;
+            let known = self.instances.entry(xxh3_64(resource.as_bytes()));
+            let (_, instance) = known.or_insert_with(|| identify(name, &scalars(resource), time));
+            instance.beat(time);
+            Ok(())
+        };
+        let is_partial = check.reader.each_row(&query, None, &mut read).await?;
+        if !is_partial {
+            self.read_at = Some(check.now);
+            self.instances
+                .retain(|_, (_, instance)| instance.last() > oldest);
+        }
+        Ok(is_partial)
+    }
+}
+
+fn identify(service: &str, resource: &Labels, first: i64) -> (Service, Instance) {
+    let value = |key: &str| resource.get(key).map(|value| clip(value, 200));
+    let names = [
+        "service.instance.id",
+        "k8s.pod.name",
+        "host.name",
+        "process.pid",
+    ];
+    let name = names.into_iter().find_map(value).unwrap_or_default();
+    let version = value("service.version").unwrap_or_default();
+    (
+        Service::of_resource(service, resource),
+        Instance::new(name, version, first),
+    )
+}
+
+/// An older ruler's alert names only the job, and stands for all services with that job.
+fn is_about(alert: &Alert, service: &Service) -> bool {
+    let named = Service::of_labels(&alert.labels);
+    let is_old = !alert.annotations.contains_key(annotation::BEGAN_AT);
+    named == *service || is_old && named.job() == service.job()
+}
+
+/// One service that pushes metrics, with all its known instances.
+struct Watched<'a> {
+    check: &'a Check<'a>,
+    service: &'a Service,
+    all: &'a [&'a Instance],
+    serves: &'a mut HashMap<Service, (bool, i64)>,
+}
+
+impl<'a> Watched<'a> {
+    fn active(&self, rule: &'a str) -> impl Iterator<Item = &'a Alert> + use<'a> {
+        let service = self.service;
+        let pushed = self
+            .check
+            .active_of(rule)
+            .filter(|alert| alert.label("exported_job").is_empty());
+        pushed.filter(move |alert| is_about(alert, service))
+    }
+
+    /// Returns the instances that are silent, counting only the time after `since`.
+    fn silent(&self, since: i64) -> Vec<&'a Instance> {
+        let Check { now, pack, .. } = self.check;
+        let all = self.all.iter().copied();
+        all.filter(|instance| instance.is_silent(since, *now, &pack.push_up))
+            .collect()
+    }
+
+    fn labels(&self) -> Labels {
+        let mut labels = self.service.labels();
+        labels.insert("job".into(), self.service.job());
+        labels
+    }
+
+    async fn down(&mut self) -> Result<Option<Finding>> {
+        let Check { locale, now, .. } = *self.check;
+        if let Some(alert) = self.active(DOWN).next() {
+            let is_down = self.silent(0).len() == self.all.len() || self.is_starting(alert).await?;
+            return Ok(is_down.then(|| Finding::keep(alert)));
+        }
+
+        let silent = self.silent(self.check.awake_since);
+        let newest = silent.iter().max_by_key(|instance| instance.last());
+        let Some(newest) = newest.filter(|_| silent.len() == self.all.len()) else {
+            return Ok(None);
+        };
+        let in_order = newest.stopped_in_order();
+        if in_order && !self.has_served().await? {
+            return Ok(None);
+        }
+
+        let silence = locale.duration(now - newest.last());
+        let mut summary = locale.pick(
+            format!("No metrics for {silence}"),
+            format!("{silence}간 메트릭 없음"),
+        );
+        if in_order {
+            summary += locale.pick(
+                " · it shut down, and no instance took over",
+                " · 종료된 뒤 새 인스턴스가 시작되지 않았습니다",
+            );
+        }
+        let mut finding = Finding::new(DOWN, self.labels(), 0, newest.last(), summary);
+        finding
+            .annotations
+            .insert(annotation::INSTANCE.into(), newest.name.clone());
+        Ok(Some(finding))
+    }
+
+    /// Returns whether all living instances are new, and users still get no answer from them.
+    async fn is_starting(&mut self, alert: &Alert) -> Result<bool> {
+        let Check { now, pack, .. } = *self.check;
+        let living = self
+            .all
+            .iter()
+            .filter(|instance| !instance.is_silent(0, now, &pack.push_up));
+        let started = living.map(|instance| instance.first).min().unwrap_or(0);
+        if started < alert.active_at || now - started >= START_WAIT || !self.has_served().await? {
+            return Ok(false);
+        }
+        Ok(!self.served_since(alert.active_at).await?)
+    }
+
+    fn lost(&self) -> Vec<Finding> {
+        let Check { locale, now, .. } = *self.check;
+        let ended = self.silent(0);
+        let newest = self
+            .all
+            .iter()
+            .map(|instance| instance.last())
+            .max()
+            .unwrap_or(0);
+
+        let mut findings = Vec::new();
+        for lost in instance::lost(&ended, self.all) {
+            if let Some(alert) = self
+                .active(LOST)
+                .find(|alert| alert.label("instance") == lost.name)
+            {
+                findings.push(Finding::keep(alert));
+                continue;
+            }
+            // If the others fell silent at about the same time, the whole service is down.
+            let is_outlived =
+                newest - lost.last() > (now - lost.last()) / 2 && ended.len() < self.all.len();
+            if is_outlived && lost.is_silent(self.check.awake_since, now, &self.check.pack.push_up)
+            {
+                let mut labels = self.labels();
+                labels.extend(
+                    (!lost.name.is_empty()).then(|| ("instance".into(), lost.name.clone())),
+                );
+                let silence = locale.duration(now - lost.last());
+                let left = self.all.len() - ended.len();
+                let summary = locale.pick(
+                    format!("No metrics for {silence}, and no replacement · {left} still running"),
+                    format!("{silence}간 메트릭 없음, 대체 인스턴스 없음 · {left}개 실행 중"),
+                );
+                let mut finding = Finding::new(LOST, labels, left, lost.last(), summary);
+                finding
+                    .annotations
+                    .insert(annotation::INSTANCE.into(), lost.name.clone());
+                findings.push(finding);
+            }
+        }
+        findings
+    }
+
+    async fn crash_loop(&mut self) -> Result<Option<Finding>> {
+        let Check { locale, now, .. } = *self.check;
+        let line = instance::restarts(&self.silent(0), self.all, now);
+        let Some(newest) = line.last().filter(|_| line.len() >= MIN_RESTARTS) else {
+            return Ok(None);
+        };
+        // A job that runs again and again stops in order, and serves nobody.
+        let killed = line
+            .iter()
+            .filter(|instance| !instance.stopped_in_order())
+            .count();
+        if killed * 2 <= line.len() && !self.has_served().await? {
+            return Ok(None);
+        }
+
+        let count = line.len();
+        let window = locale.duration(RESTART_WINDOW);
+        let summary = locale.pick(
+            format!("{count} restarts in the last {window}, without a new version"),
+            format!("최근 {window}간 같은 버전으로 {count}회 재시작"),
+        );
+        let mut finding = Finding::new(CRASH_LOOP, self.labels(), count, newest.last(), summary);
+        finding
+            .annotations
+            .insert(annotation::INSTANCE.into(), newest.name.clone());
+        Ok(Some(finding))
+    }
+
+    /// Returns whether the service answered requests lately. A batch job does not.
+    async fn has_served(&mut self) -> Result<bool> {
+        let now = self.check.now;
+        let newest = self
+            .all
+            .iter()
+            .map(|instance| instance.last())
+            .max()
+            .unwrap_or(0);
+        match self.serves.get(self.service) {
+            Some((true, _)) => return Ok(true),
+            Some((false, at)) if *at > newest + SETTLE || now - at < MINUTE => return Ok(false),
+            _ => {}
+        }
+        let serves = self.served_since(now - 2 * HOUR).await?;
+        self.serves.insert(self.service.clone(), (serves, now));
+        Ok(serves)
+    }
+
+    async fn served_since(&self, since: i64) -> Result<bool> {
+        let spans = self
+            .service
+            .rows()
+            .during("start_time", (since, self.check.now + MINUTE));
+        let query =
+            format!("SELECT start_time FROM spans WHERE {spans} AND kind = 'server' LIMIT 1");
+        Ok(!self
+            .check
+            .reader
+            .select(&query, |_| Ok(()))
+            .await?
+            .is_empty())
+    }
+}
+
+/// Says how an alert ends, in case it does. `known` has the instances of its service.
+fn ending(alert: &Alert, known: &[&Instance], check: &Check<'_>, findings: &mut Findings) {
+    let locale = check.locale;
+    let rule = alert.label("alertname");
+    let is_forgotten = match rule {
+        LOST => known
+            .iter()
+            .all(|instance| instance.name != alert.label("instance")),
+        _ => known.is_empty(),
+    };
+    let lives = |instance: &&Instance| !instance.is_silent(0, check.now, &check.pack.push_up);
+
+    match rule {
+        _ if is_forgotten => never_came_back(alert, check, findings),
+        CRASH_LOOP if known.iter().any(lives) => {
+            findings.end(
+                alert,
+                locale.pick("It keeps running", "안정적으로 실행 중").into(),
+            );
+        }
+        CRASH_LOOP => {
+            findings.close(
+                alert,
+                locale
+                    .pick("It does not start any more", "더 이상 시작되지 않습니다")
+                    .into(),
+            );
+        }
+        _ => came_back(alert, check, findings),
+    }
+}
+
+fn came_back(alert: &Alert, check: &Check<'_>, findings: &mut Findings) {
+    let away = check.locale.duration(check.now - alert.began_at());
+    let summary = check
+        .locale
+        .pick(format!("Back after {away}"), format!("{away} 만에 복구"));
+    findings.end(alert, summary);
+}
+
+fn never_came_back(alert: &Alert, check: &Check<'_>, findings: &mut Findings) {
+    let away = check.locale.duration(check.now - alert.began_at());
+    let summary = check.locale.pick(
+        format!("It never came back. After {away}, Bonghwa stops watching it"),
+        format!("복구되지 않았습니다. {away}이 지나 감시를 중단합니다"),
+    );
+    findings.close(alert, summary);
+}
+
+/// Finds the services whose series a working Collector has dropped. Returns whether some data
+/// could not be reached.
+async fn exported(check: &Check<'_>, findings: &mut Findings) -> Result<bool> {
+    let active = check
+        .active_of(DOWN)
+        .filter(|alert| !alert.label("exported_job").is_empty());
+    let active = Vec::from_iter(active);
+    let Some(known) = exported_services(check, true).await? else {
+        return Ok(true);
+    };
+    if known.is_empty() && active.is_empty() {
+        return Ok(false);
+    }
+    let Some(present) = exported_services(check, false).await? else {
+        return Ok(true);
+    };
+
+    for service in known.difference(&present) {
+        if !active.iter().any(|alert| is_about(alert, service)) {
+            let mut labels = service.labels();
+            labels.insert("exported_job".into(), service.job());
+            let summary = check.locale.pick(
+                "The Collector has no metrics of it any more",
+                "컬렉터에 이 서비스의 메트릭이 더 이상 없습니다",
+            );
+            findings
+                .alerts
+                .push(Finding::new(DOWN, labels, 1, check.now, summary.into()));
+        }
+    }
+    for alert in active {
+        let is_in = |services: &BTreeSet<Service>| services.iter().any(|s| is_about(alert, s));
+        if is_in(&present) {
+            came_back(alert, check, findings);
+        } else if is_in(&known) || check.now - alert.active_at < HOUR {
+            // While the Collector itself is down, nothing is known about the service.
+            findings.alerts.push(Finding::keep(alert));
+        } else {
+            never_came_back(alert, check, findings);
+        }
+    }
+    Ok(false)
+}
+
+/// Returns the services that Collectors export now, or that working Collectors exported in the
+/// last hour. `None` means that the answer is partial.
+async fn exported_services(
+    check: &Check<'_>,
+    last_hour: bool,
+) -> Result<Option<BTreeSet<Service>>> {
+    let series = ["", &check.pack.metric_prefix].map(|prefix| {
+        let info = format!("{prefix}target_info{{exported_job!=\"\"}}");
+        match last_hour {
+            true => format!("last_over_time({info}[1h]) and on (job, instance) up == 1"),
+            false => info,
+        }
+    });
+    let query = format!(
+        "group by (exported_job, {}) ({})",
+        Service::promql_labels(),
+        series.join(" or ")
+    );
+    let query =
+        bonghwa_promql::Query::parse(&query).map_err(|e| RulerError::Rule(e.to_string()))?;
+
+    let query = Arc::new(query);
+    let answer = check
+        .reader
+        .promql(&query, Params::instant(check.now))
+        .await;
+    let (Value::Vector(samples), false) = answer.map_err(RulerError::Rule)? else {
+        return Ok(None);
+    };
+    let services = samples.iter().map(|sample| {
+        let labels = sample
+            .labels
+            .iter()
+            .map(|(name, value)| (name.into(), value.into()));
+        Service::of_labels(&labels.collect())
+    });
+    Ok(Some(services.collect()))
+}
