@@ -39,6 +39,8 @@ class Scene:
     cause: str
     began: float = field(default_factory=time.time)
     ended: float = float("inf")
+    # A cause that is right, but need not be named.
+    allowed: str = ""
 
     def calls(self):
         """Returns the parts of messages and edits that are about the scene."""
@@ -130,7 +132,8 @@ def repeat(seconds, pause, *request):
 
 
 def errors_and_causes(orders, billing, search):
-    scene("a known error drips", "coupon")
+    # The route's `name` selects the fault, so it is a right cause once there are enough requests.
+    scene("a known error drips", "coupon").allowed = "name = line"
     drip = background.submit(repeat, 30, 2, orders, "/fault/line?v=x")
     time.sleep(8)
     told = scene("a new error beside it", "payment database is unreachable")
@@ -141,7 +144,8 @@ def errors_and_causes(orders, billing, search):
     told = scene("log.error with an exception", "order failed", "IllegalStateException", "Orders.require")
     call(orders, "/fault/caught?v=x")
     told.wait()
-    told = scene("HTTP 500 without a log line", "Failed requests", "GET /silent")
+    # The message about the service's next failing endpoint lists this one again.
+    told = scene("HTTP 500 without a log line", "Failed requests", "GET /silent", most=3)
     for _ in range(12):
         call(orders, "/silent")
     told.wait()
@@ -296,7 +300,7 @@ def report():
     all_right = True
     for one in scenes:
         times = sorted({at for at, is_message, _ in one.calls() if is_message})
-        is_right = min(one.most, 1) <= len(times) <= one.most and one.causes() == {one.cause} - {""}
+        is_right = min(one.most, 1) <= len(times) <= one.most and one.causes() - {one.allowed} == {one.cause} - {""}
         delay = f"{times[0] - one.began:.1f} s" if times else ""
         causes = "; ".join(one.causes())
         print(f"{one.name:<46}{len(times):>9}{delay:>9}  {causes:<26}{'right' if is_right else 'WRONG'}")
