@@ -48,13 +48,16 @@ impl Args {
         self.names.is_empty() || self.names.iter().any(|name| test.contains(name))
     }
 
-    fn selects_target(&self, target: &Target) -> Result<bool> {
-        if let Some(package) = &self.package
-            && !target.is_in(package)
-        {
-            return Ok(false);
+    /// Returns the targets that may have a selected test.
+    fn targets(&self) -> Result<Vec<Target>> {
+        let mut targets = targets::all()?;
+        if let Some(package) = &self.package {
+            targets.retain(|target| target.is_in(package));
         }
-        Ok(self.names.is_empty() || target.may_have(&self.names)?)
+        if self.names.is_empty() {
+            return Ok(targets);
+        }
+        targets::with_tests(targets, &self.names)
     }
 
     /// Returns the tiers to run. A name that no quick test has is looked for in all tiers.
@@ -71,12 +74,7 @@ impl Args {
 
 /// Sets up, builds and runs the selected tests.
 pub fn run(args: &Args) -> Result<()> {
-    let mut targets = Vec::new();
-    for target in targets::all()? {
-        if args.selects_target(&target)? {
-            targets.push(target);
-        }
-    }
+    let targets = args.targets()?;
     ensure!(!targets.is_empty(), NO_TEST);
 
     let mut programs = if args.is_narrowed() {

@@ -52,6 +52,27 @@ pub fn all() -> Result<Vec<Target>> {
     Ok(targets)
 }
 
+/// Keeps the targets that may have a test with one of these names. A macro can hide a part of a
+/// name, so the targets with the most parts win.
+pub fn with_tests(targets: Vec<Target>, names: &[String]) -> Result<Vec<Target>> {
+    let mut wanted = vec![false; targets.len()];
+    for name in names {
+        let mut found = Vec::new();
+        for target in &targets {
+            found.push(target.parts_found(name)?);
+        }
+        let most = found.iter().copied().max().unwrap_or(0).max(1);
+        for (is_wanted, parts) in wanted.iter_mut().zip(found) {
+            *is_wanted |= parts == most;
+        }
+    }
+    let kept = targets
+        .into_iter()
+        .zip(wanted)
+        .filter(|(_, is_wanted)| *is_wanted);
+    Ok(kept.map(|(target, _)| target).collect())
+}
+
 impl Target {
     /// Returns `lib`, `bin` or `test`.
     pub fn kind(&self) -> &str {
@@ -63,8 +84,10 @@ impl Target {
         self.package == package || self.package.strip_prefix("bonghwa-") == Some(package)
     }
 
-    /// Returns false if no test of this target can have one of these texts in its name.
-    pub fn may_have(&self, names: &[String]) -> Result<bool> {
+    /// Counts the parts of a test's path that this target's files, modules and functions have.
+    fn parts_found(&self, name: &str) -> Result<usize> {
+        let mut missing: Vec<&str> = name.split(':').filter(|part| !part.is_empty()).collect();
+        let parts = missing.len();
         let dir = self.directory()?;
         for file in rust_files(dir)? {
             let source = std::fs::read_to_string(&file)?;
@@ -74,11 +97,9 @@ impl Target {
             }
             let modules = file.strip_prefix(dir)?.with_extension("");
             let modules = modules.to_string_lossy();
-            if names.iter().any(|name| declares(&modules, &source, name)) {
-                return Ok(true);
-            }
+            missing.retain(|part| !declares(&modules, &source, part));
         }
-        Ok(false)
+        Ok(parts - missing.len())
     }
 
     /// Returns whether the documentation has an example that cargo would run.
@@ -116,11 +137,8 @@ fn has_test_attribute(source: &str) -> bool {
     source.contains("#[test]") || source.contains("::test")
 }
 
-/// Returns whether a file's path, or a function or module in it, has the longest part of `name`.
-fn declares(modules: &str, source: &str, name: &str) -> bool {
-    let part = name.split(':').max_by_key(|part| part.len());
-    let part = part.unwrap_or(name);
-
+/// Returns whether a file's path, or a function or module in it, has this text in its name.
+fn declares(modules: &str, source: &str, part: &str) -> bool {
     let words: Vec<&str> = source.split([' ', '\n', '(', ';']).collect();
     let mut declared = words
         .windows(2)
@@ -150,8 +168,7 @@ mod tests {
         for (name, expected) in [
             ("is_lost", true),
             ("inner", true),
-            ("trust::disk", true),
-            ("disk::nothing_is_lost::on_s3", true),
+            ("disk", true),
             ("comment", false),
             ("call", false),
         ] {
