@@ -28,7 +28,7 @@ use crate::{MINUTE, Pack, metrics, now, series};
 const CONCURRENT: usize = 8;
 /// While an alert is pending, the status is stored this often. It shows how long `for` has run.
 const PENDING_STATUS: i64 = 10_000;
-/// A check that is this many milliseconds late shows that the process was suspended.
+/// A sleep that ends this many milliseconds late shows that the process was suspended.
 const SUSPENDED: i64 = 10_000;
 
 /// The result of a group's last evaluation. It is stored once a minute, and whenever a rule starts
@@ -99,7 +99,6 @@ struct Runner {
 struct Watching {
     watcher: Box<dyn Watcher>,
     awake_since: i64,
-    checked_at: i64,
 }
 
 impl Runner {
@@ -137,6 +136,11 @@ impl Runner {
                 (time - now()).clamp(0, interval) as u64 + 1,
             ))
             .await;
+            // Slow rules and waits for a permit do not count: Bonghwa receives data meanwhile.
+            if let Some(watching) = watching.as_mut().filter(|_| now() - time > SUSPENDED) {
+                watching.awake_since = now();
+            }
+
             let mut status = GroupStatus {
                 evaluated_at: Some(time),
                 interval,
@@ -214,7 +218,6 @@ impl Runner {
         Some(Watching {
             watcher: crate::watch::named(name, has_run)?,
             awake_since: now(),
-            checked_at: now(),
         })
     }
 
@@ -296,8 +299,7 @@ impl Runner {
     ) -> Result<Findings> {
         let _permit = self.permits.acquire().await;
         let catalog = self.shared.store.view.current();
-        let was_suspended = now() - watching.checked_at > self.interval() + SUSPENDED;
-        if was_suspended || catalog.active_nodes("distributor").next().is_none() {
+        if catalog.active_nodes("distributor").next().is_none() {
             watching.awake_since = now();
         }
 
@@ -315,7 +317,6 @@ impl Runner {
         };
         let findings = watching.watcher.check(&check).await;
 
-        watching.checked_at = now();
         if !findings.as_ref().is_ok_and(|findings| !findings.is_partial) {
             watching.awake_since = now();
         }

@@ -54,7 +54,10 @@ impl Service {
     /// Reads the labels of an alert or a series. A job is `namespace/name`.
     pub fn of_labels(labels: &Labels) -> Self {
         let job = first(labels, ["exported_job", "job"]);
-        let (namespace, job) = job.split_once('/').unwrap_or(("", job));
+        let name = first(labels, ["service", "service_name"]);
+        // A name may have a slash of its own, as in `@acme/api`.
+        let split = job.split_once('/').filter(|_| job != name);
+        let (namespace, job) = split.unwrap_or(("", job));
 
         let mut parts = PARTS.map(|(label, keys)| {
             let spelled = keys.iter().map(|key| key.replace('.', "_"));
@@ -63,7 +66,7 @@ impl Service {
         if parts[2].is_empty() {
             parts[2] = namespace;
         }
-        match first(labels, ["service", "service_name"]) {
+        match name {
             "" => Service::new(job, parts),
             name => Service::new(name, parts),
         }
@@ -99,6 +102,19 @@ impl Service {
         named
             .map(|(name, value)| (name.into(), value.into()))
             .collect()
+    }
+
+    /// Returns the names of all labels that can identify a service in an alert.
+    pub fn label_names() -> impl Iterator<Item = &'static str> {
+        PARTS.into_iter().map(|(label, _)| label).chain(["service"])
+    }
+
+    /// Returns whether this is the other service, with parts that the other one leaves empty.
+    pub fn refines(&self, other: &Service) -> bool {
+        let mut parts = self.parts().into_iter().zip(other.parts());
+        self != other
+            && self.name == other.name
+            && parts.all(|(own, other)| other.is_empty() || own == other)
     }
 
     /// Returns the value of the label `job` in the service's series.
@@ -183,6 +199,23 @@ mod tests {
         pairs
             .map(|(name, value)| (name.into(), value.into()))
             .collect()
+    }
+
+    #[test]
+    fn a_slash_in_a_name_is_no_namespace() {
+        let service = Service::of_resource("@acme/api", &Labels::new());
+        let alert = labels("job=@acme/api service=@acme/api");
+        assert_eq!(Service::of_labels(&alert), service);
+    }
+
+    #[test]
+    fn a_service_refines_one_that_names_fewer_parts() {
+        let [plain, prod, dev] = ["", "environment=prod", "environment=dev"]
+            .map(|parts| Service::of_labels(&labels(&format!("service=pay {parts}"))));
+        assert!(prod.refines(&plain));
+        assert!(!plain.refines(&prod));
+        assert!(!prod.refines(&prod));
+        assert!(!dev.refines(&prod));
     }
 
     #[test]

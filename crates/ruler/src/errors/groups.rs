@@ -17,13 +17,16 @@ use crate::store::{DECISIONS, ERROR_GROUPS};
 pub(crate) const OVERFLOW: &str = "overflow";
 
 const MAX_PER_SERVICE: usize = 200;
+/// Further places for errors with a frame of the application. So lines that vary in a plain word
+/// cannot hide a new exception.
+const RESERVED_FOR_STACKS: usize = 50;
 const MAX_PER_TENANT: usize = 2_000;
 /// When the groups of all tenants take this much of meta, each tenant may still have a few.
 const MAX_BYTES: usize = 8 << 20;
 const MIN_PER_TENANT: usize = 20;
 const MAX_ALIASES: usize = 4;
 /// A group is forgotten after this time without an error.
-const KEPT: i64 = 30 * DAY;
+pub(crate) const KEPT: i64 = 30 * DAY;
 
 #[derive(Default)]
 pub(crate) struct Groups {
@@ -188,7 +191,11 @@ impl Groups {
         let service = &error.service;
         let size = self.size(service);
         let overflow = group_id(service, OVERFLOW);
-        if size < MAX_PER_SERVICE && self.make_room(size) {
+        let limit = match error.signature.frame {
+            Some(_) => MAX_PER_SERVICE + RESERVED_FOR_STACKS,
+            None => MAX_PER_SERVICE,
+        };
+        if size < limit && self.make_room(size) {
             self.insert(ErrorGroup::new(error.id.clone(), service.clone(), error));
             return error.id.clone();
         }
@@ -325,6 +332,18 @@ mod tests {
             groups.advance_with(&HashMap::new(), |_| pass(DAY));
             assert!(groups.get(&other.id).unwrap().firing().is_some());
         }
+    }
+
+    #[test]
+    fn a_flood_of_lines_does_not_hide_a_new_exception() {
+        let mut groups = empty();
+        flood(&mut groups, 1, 300);
+
+        let stack = "java.lang.IllegalStateException: no\n\tat shop.Orders.save(Orders.java:7)";
+        let exception = Occurrence::line(&word(0), stack, DAY);
+        groups.count(&exception, pass(DAY));
+        groups.advance_with(&HashMap::new(), |_| pass(DAY));
+        assert!(groups.get(&exception.id).unwrap().firing().is_some());
     }
 
     #[test]

@@ -9,7 +9,7 @@ mod occurrence;
 
 pub(crate) use duplicates::Duplicates;
 pub(crate) use group::{Decision, ErrorGroup, Pass, Reason, Sample, State};
-pub(crate) use groups::{Groups, OVERFLOW};
+pub(crate) use groups::{Groups, KEPT, OVERFLOW};
 pub(crate) use occurrence::{Occurrence, error_line, read_period, read_signal};
 
 /// The label with the id of an alert's error group.

@@ -8,9 +8,10 @@ use bonghwa_cluster::Catalog;
 use bonghwa_protocol::v1;
 
 use crate::store::{
-    ALERTS, EVIDENCE, GROUPS, HEALTH, HISTORY, POSTED, SILENCES, STATUS, group_of, put_alert,
+    ALERTS, DECISIONS, ERROR_GROUPS, EVIDENCE, GROUPS, HEALTH, HISTORY, POSTED, SILENCES, STATUS,
+    group_of, put_alert,
 };
-use crate::{DAY, now};
+use crate::{DAY, errors, now};
 
 /// How long alerts and silences are kept after they end, in milliseconds.
 const KEPT: i64 = 7 * DAY;
@@ -47,7 +48,7 @@ pub(super) fn orphans(catalog: &Catalog) -> Vec<v1::Record> {
         .collect()
 }
 
-/// Removes old alerts, old silences, and the investigation results of deleted alerts.
+/// Removes old alerts, silences and error groups, and the investigation results of deleted alerts.
 pub(super) fn expired(catalog: &Catalog) -> Vec<v1::Record> {
     let oldest = now() - KEPT;
     let ends = |key| {
@@ -78,10 +79,17 @@ pub(super) fn expired(catalog: &Catalog) -> Vec<v1::Record> {
         .under(catalog, "")
         .filter(|(_, s)| s.ends_at < oldest)
         .map(|(key, _)| SILENCES.remove(key));
+    // The watcher forgets its groups itself. This finds those that no watcher follows any more.
+    let forgotten = now() - errors::KEPT - DAY;
+    let error_groups = ERROR_GROUPS
+        .under(catalog, "")
+        .filter(|(_, group)| group.last_seen < forgotten)
+        .flat_map(|(key, _)| [ERROR_GROUPS.remove(key), DECISIONS.remove(key)]);
     history
         .into_iter()
         .map(|(_, key, _)| HISTORY.remove(key))
         .chain(evidence)
         .chain(silences)
+        .chain(error_groups)
         .collect()
 }

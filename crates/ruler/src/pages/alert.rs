@@ -123,9 +123,17 @@ fn choices(alert: &Alert, group: Option<&ErrorGroup>, now: i64) -> &'static [Cho
         (Some(State::Open), true) if group.is_some_and(|group| group.firing().is_none()) => {
             &[Choice::Resolve]
         }
-        (None, false) if alert.label("alertname") == "ServiceDown" => &[Choice::Exclude],
+        (None, false) if may_be_a_job(alert) => &[Choice::Exclude],
         _ => &[],
     }
+}
+
+/// Returns whether the pack has found a service down. A user's rule of the same name may lack the
+/// labels that keep a silence to one service.
+fn may_be_a_job(alert: &Alert) -> bool {
+    alert.label("alertname") == "ServiceDown"
+        && alert.annotations.contains_key(annotation::BEGAN_AT)
+        && !alert.label("service").is_empty()
 }
 
 fn decisions(call: &Call, alert: &Alert, group: Option<&ErrorGroup>) -> Markup {
@@ -188,9 +196,11 @@ pub(super) async fn decide(
 }
 
 async fn exclude(call: &Call, key: &str, alert: &Alert) -> Result<(), Refusal> {
-    let mut labels = Service::of_labels(&alert.labels).labels();
-    labels.retain(|name, _| alert.labels.contains_key(name));
-    labels.insert("alertname".into(), alert.label("alertname").into());
+    // An absent label must stay absent, or the silence would cover the service in all environments.
+    let names = Service::label_names().chain(["alertname"]);
+    let labels = names
+        .map(|name| (name.into(), alert.label(name).into()))
+        .collect();
     let silence = Silence {
         comment: "Excluded on the alert's page, as a job".into(),
         ..silence_of(call, &alert.id, labels, 3650 * DAY)

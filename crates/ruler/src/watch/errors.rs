@@ -26,6 +26,9 @@ const SURGE: &str = "surge";
 const MAX_LEARNED: usize = 200_000;
 /// If rows were flushed before they were read, they are sought by time, this far back.
 const CATCH_UP: i64 = 15 * MINUTE;
+/// After a failed read, only the errors of this time are sought. Otherwise one damaged block, or
+/// more data than a query can read, would stop all alarms.
+const AFTER_FAILURE: i64 = 5 * MINUTE;
 /// A message says that an error arrived late if it took longer than this.
 const LATE: i64 = 2 * MINUTE;
 /// Counts are stored this often, or once a minute if more than `FEW_CHANGES` groups changed.
@@ -56,6 +59,8 @@ pub(super) struct Errors {
     /// `None` while the rows of a signal must be sought by time.
     positions: [Option<Positions>; 2],
     stored_at: i64,
+    /// Whether the last read of each signal failed.
+    has_failed: [bool; 2],
 }
 
 #[async_trait]
@@ -76,6 +81,7 @@ impl Errors {
             read_at: None,
             positions: [None, None],
             stored_at: 0,
+            has_failed: [false; 2],
         }
     }
 
@@ -98,8 +104,20 @@ impl Errors {
 
     async fn follow(&mut self, groups: &mut Groups, check: &Check<'_>) -> Result<Findings> {
         let mut findings = Findings::default();
-        for signal in 0..SIGNALS.len() {
-            findings.is_partial |= self.read(signal, groups, check).await?;
+        for (index, (signal, _)) in SIGNALS.into_iter().enumerate() {
+            let read = self.read(index, groups, check).await;
+            let had_failed = std::mem::replace(&mut self.has_failed[index], read.is_err());
+            findings.is_partial |= match read {
+                Ok(is_partial) => is_partial,
+                // The errors in logs are still told.
+                Err(error) if signal == Signal::Traces => {
+                    if !had_failed {
+                        tracing::warn!(%error, "the ruler cannot read the exceptions in spans");
+                    }
+                    true
+                }
+                Err(error) => return Err(error),
+            };
         }
 
         let is_learning = self.read_at.replace(check.now).is_none();
@@ -144,10 +162,15 @@ impl Errors {
         let mut condition = "true".to_owned();
         let mut counted_until = HashMap::new();
         if positions.is_none() || rows.has_gap {
+            let reach = if self.has_failed[index] {
+                AFTER_FAILURE
+            } else {
+                DAY
+            };
             let since = self
                 .read_at
                 .map_or(0, |at| at - CATCH_UP)
-                .max(check.now - DAY);
+                .max(check.now - reach);
             condition = format!("{time} >= '{}'", rfc3339(since));
             counted_until.extend(
                 groups

@@ -8,6 +8,9 @@ use crate::MINUTE;
 const BEATS: usize = 24;
 /// A new instance may replace one that ends this much later, as in a rolling restart.
 const OVERLAP: i64 = 2 * MINUTE;
+/// A process that runs longer is a worker, not a job. This is less than the hour for which a
+/// restarted ruler reads heartbeats.
+const LONGEST_JOB: i64 = 30 * MINUTE;
 /// Restarts are counted over this time.
 pub(super) const RESTART_WINDOW: i64 = 15 * MINUTE;
 
@@ -71,6 +74,22 @@ impl Instance {
                 last < usual - jitter(usual) && !is_on_time
             }
         }
+    }
+
+    /// Returns whether a silent instance ran briefly and stopped in order, as a batch job does.
+    pub fn ended_like_a_job(&self) -> bool {
+        self.stopped_in_order() && self.last() - self.first <= LONGEST_JOB
+    }
+
+    /// Returns whether this instance started around the end of another one, or later.
+    pub fn started_after(&self, ended: &Instance) -> bool {
+        self.first > ended.first && self.first >= ended.last() - OVERLAP
+    }
+
+    /// Returns whether this instance ran all through a line of restarts.
+    pub fn outlived(&self, line: &[&Instance]) -> bool {
+        line.iter()
+            .all(|ended| self.first < ended.last() && self.last() > ended.last())
     }
 
     fn replaces(&self, ended: &Instance) -> bool {
@@ -177,6 +196,24 @@ mod tests {
                 "{beats:?}"
             );
         }
+    }
+
+    #[test]
+    fn a_worker_that_shuts_down_after_an_hour_is_no_job() {
+        for (seconds, is_job) in [(300, true), (3600, false)] {
+            let mut instance = running("1", 0, seconds);
+            instance.beat(seconds * 1000 + 3_000);
+            assert!(instance.stopped_in_order());
+            assert_eq!(instance.ended_like_a_job(), is_job, "{seconds} s");
+        }
+    }
+
+    #[test]
+    fn only_an_instance_that_saw_every_restart_outlives_them() {
+        let line = [&running("1", 0, 50), &running("1", 60, 110)];
+        assert!(running("1", 0, 500).outlived(&line));
+        assert!(!running("1", 120, 500).outlived(&line));
+        assert!(!line[0].outlived(&line));
     }
 
     #[test]

@@ -8,10 +8,10 @@ use bonghwa_gotemplate::duration;
 use bonghwa_model::heartbeat;
 
 use super::{Check, Finding, Findings, Watcher};
-use crate::HOUR;
 use crate::error::Result;
 use crate::rows::Row;
 use crate::service::Service;
+use crate::{HOUR, MINUTE};
 
 const FAILED: &str = "FailedRequests";
 const LATENCY: &str = "HighLatency";
@@ -20,6 +20,8 @@ const STOPPED: &str = "RequestsStopped";
 /// Fewer failed or slow requests in a window raise no alert.
 const MIN_BAD: usize = 5;
 const MIN_REQUESTS: usize = 10;
+/// Longer requests may be missed. This covers the common timeout of five minutes.
+const LONGEST_REQUEST: i64 = 6 * MINUTE;
 /// Durations that differ by less than this factor may share a bucket.
 const PRECISION: f64 = 1.02;
 /// Traffic is steady if each window had this many requests, for this many windows.
@@ -54,11 +56,9 @@ struct Bucket {
 #[async_trait]
 impl Watcher for Requests {
     async fn check(&mut self, check: &Check<'_>) -> Result<Findings> {
-        let Some(endpoints) = measure(check).await? else {
-            return Ok(Findings::partial());
-        };
-
         let mut findings = Findings::default();
+        let endpoints = measure(check, &mut findings).await?;
+
         let mut traffic: HashMap<&Service, usize> = HashMap::new();
         for ((service, name), endpoint) in &endpoints {
             *traffic.entry(service).or_default() += endpoint.served();
@@ -75,13 +75,20 @@ impl Watcher for Requests {
             ending(alert, endpoints.get(&key), check, &mut findings);
         }
 
-        self.stopped(&traffic, check, &mut findings).await?;
+        // Missing spans look like requests that have stopped.
+        if !findings.is_partial {
+            self.stopped(&traffic, check, &mut findings).await?;
+        }
         Ok(findings)
     }
 }
 
-/// Returns the endpoints that had requests in the window, or `None` if some spans are out of reach.
-async fn measure(check: &Check<'_>) -> Result<Option<BTreeMap<(Service, String), Endpoint>>> {
+/// Returns the endpoints that had requests in the window. Notes in `findings` whether some spans
+/// are out of reach.
+async fn measure(
+    check: &Check<'_>,
+    findings: &mut Findings,
+) -> Result<BTreeMap<(Service, String), Endpoint>> {
     let window = check.pack.request_window();
     // A request counts when it ends. The bound on its start lets the scan skip older data.
     let query = format!(
@@ -93,7 +100,7 @@ async fn measure(check: &Check<'_>) -> Result<Option<BTreeMap<(Service, String),
          FROM spans WHERE kind IN ('server', 'consumer') AND start_time > '{}' AND end_time > '{}' \
          GROUP BY 1, 2, 3, 4, 5, 6, 7",
         Service::sql_columns(),
-        rfc3339(check.now - window - window.max(crate::MINUTE)),
+        rfc3339(check.now - window - LONGEST_REQUEST),
         rfc3339(check.now - window),
     );
 
@@ -117,14 +124,14 @@ async fn measure(check: &Check<'_>) -> Result<Option<BTreeMap<(Service, String),
         }
         Ok(())
     };
-    let is_partial = check.reader.each_row(&query, None, &mut read).await?;
+    findings.is_partial = check.reader.each_row(&query, None, &mut read).await?;
 
     for endpoint in endpoints.values_mut() {
         endpoint
             .buckets
             .sort_by(|a, b| a.seconds.total_cmp(&b.seconds));
     }
-    Ok((!is_partial).then_some(endpoints))
+    Ok(endpoints)
 }
 
 impl Endpoint {

@@ -57,10 +57,11 @@ impl Watcher for Services {
                 check,
                 service,
                 all,
+                services: &services,
                 serves: &mut self.serves,
             };
-            findings.alerts.extend(watched.down().await?);
-            findings.alerts.extend(watched.crash_loop().await?);
+            findings.alerts.extend(watched.down().await);
+            findings.alerts.extend(watched.crash_loop().await);
             findings.alerts.extend(watched.lost());
         }
 
@@ -143,6 +144,8 @@ struct Watched<'a> {
     check: &'a Check<'a>,
     service: &'a Service,
     all: &'a [&'a Instance],
+    /// All services of the tenant, this one included.
+    services: &'a BTreeMap<&'a Service, Vec<&'a Instance>>,
     serves: &'a mut HashMap<Service, (bool, i64)>,
 }
 
@@ -170,21 +173,21 @@ impl<'a> Watched<'a> {
         labels
     }
 
-    async fn down(&mut self) -> Result<Option<Finding>> {
+    async fn down(&mut self) -> Option<Finding> {
         let Check { locale, now, .. } = *self.check;
         if let Some(alert) = self.active(DOWN).next() {
-            let is_down = self.silent(0).len() == self.all.len() || self.is_starting(alert).await?;
-            return Ok(is_down.then(|| Finding::keep(alert)));
+            let is_down = self.silent(0).len() == self.all.len() || self.is_starting(alert).await;
+            return is_down.then(|| Finding::keep(alert));
         }
 
         let silent = self.silent(self.check.awake_since);
         let newest = silent.iter().max_by_key(|instance| instance.last());
-        let Some(newest) = newest.filter(|_| silent.len() == self.all.len()) else {
-            return Ok(None);
-        };
-        let in_order = newest.stopped_in_order();
-        if in_order && !self.has_served().await? {
-            return Ok(None);
+        let newest = newest.filter(|_| silent.len() == self.all.len())?;
+        if self.goes_on_with_more_attributes(newest) {
+            return None;
+        }
+        if newest.ended_like_a_job() && !self.has_served().await {
+            return None;
         }
 
         let silence = locale.duration(now - newest.last());
@@ -192,7 +195,7 @@ impl<'a> Watched<'a> {
             format!("No metrics for {silence}"),
             format!("{silence}간 메트릭 없음"),
         );
-        if in_order {
+        if newest.stopped_in_order() {
             summary += locale.pick(
                 " · it shut down, and no instance took over",
                 " · 종료된 뒤 새 인스턴스가 시작되지 않았습니다",
@@ -202,21 +205,30 @@ impl<'a> Watched<'a> {
         finding
             .annotations
             .insert(annotation::INSTANCE.into(), newest.name.clone());
-        Ok(Some(finding))
+        Some(finding)
+    }
+
+    /// Returns whether the service has only begun to name its environment, cluster or namespace.
+    fn goes_on_with_more_attributes(&self, ended: &Instance) -> bool {
+        self.services.iter().any(|(other, instances)| {
+            other.refines(self.service) && instances.iter().all(|new| new.started_after(ended))
+        })
     }
 
     /// Returns whether all living instances are new, and users still get no answer from them.
-    async fn is_starting(&mut self, alert: &Alert) -> Result<bool> {
+    async fn is_starting(&mut self, alert: &Alert) -> bool {
         let Check { now, pack, .. } = *self.check;
         let living = self
             .all
             .iter()
             .filter(|instance| !instance.is_silent(0, now, &pack.push_up));
         let started = living.map(|instance| instance.first).min().unwrap_or(0);
-        if started < alert.active_at || now - started >= START_WAIT || !self.has_served().await? {
-            return Ok(false);
+        if started < alert.active_at || now - started >= START_WAIT || !self.has_served().await {
+            return false;
         }
-        Ok(!self.served_since(alert.active_at).await?)
+        self.served_since(alert.active_at)
+            .await
+            .is_ok_and(|served| !served)
     }
 
     fn lost(&self) -> Vec<Finding> {
@@ -263,19 +275,20 @@ impl<'a> Watched<'a> {
         findings
     }
 
-    async fn crash_loop(&mut self) -> Result<Option<Finding>> {
+    async fn crash_loop(&mut self) -> Option<Finding> {
         let Check { locale, now, .. } = *self.check;
         let line = instance::restarts(&self.silent(0), self.all, now);
-        let Some(newest) = line.last().filter(|_| line.len() >= MIN_RESTARTS) else {
-            return Ok(None);
-        };
-        // A job that runs again and again stops in order, and serves nobody.
+        let newest = line.last().filter(|_| line.len() >= MIN_RESTARTS)?;
+
+        // A job that runs again and again stops in order, and serves nobody. A server that recycles
+        // its workers stops them in order too, while other instances go on.
         let killed = line
             .iter()
             .filter(|instance| !instance.stopped_in_order())
             .count();
-        if killed * 2 <= line.len() && !self.has_served().await? {
-            return Ok(None);
+        let is_recycled = self.all.iter().any(|peer| peer.outlived(&line));
+        if killed * 2 <= line.len() && (is_recycled || !self.has_served().await) {
+            return None;
         }
 
         let count = line.len();
@@ -288,11 +301,12 @@ impl<'a> Watched<'a> {
         finding
             .annotations
             .insert(annotation::INSTANCE.into(), newest.name.clone());
-        Ok(Some(finding))
+        Some(finding)
     }
 
-    /// Returns whether the service answered requests lately. A batch job does not.
-    async fn has_served(&mut self) -> Result<bool> {
+    /// Returns whether the service took requests or messages lately. A batch job does not. If the
+    /// spans cannot be read, the answer is yes, so that no outage is missed.
+    async fn has_served(&mut self) -> bool {
         let now = self.check.now;
         let newest = self
             .all
@@ -301,13 +315,15 @@ impl<'a> Watched<'a> {
             .max()
             .unwrap_or(0);
         match self.serves.get(self.service) {
-            Some((true, _)) => return Ok(true),
-            Some((false, at)) if *at > newest + SETTLE || now - at < MINUTE => return Ok(false),
+            Some((true, _)) => return true,
+            Some((false, at)) if *at > newest + SETTLE || now - at < MINUTE => return false,
             _ => {}
         }
-        let serves = self.served_since(now - 2 * HOUR).await?;
+        let Ok(serves) = self.served_since(now - 2 * HOUR).await else {
+            return true;
+        };
         self.serves.insert(self.service.clone(), (serves, now));
-        Ok(serves)
+        serves
     }
 
     async fn served_since(&self, since: i64) -> Result<bool> {
@@ -315,8 +331,9 @@ impl<'a> Watched<'a> {
             .service
             .rows()
             .during("start_time", (since, self.check.now + MINUTE));
-        let query =
-            format!("SELECT start_time FROM spans WHERE {spans} AND kind = 'server' LIMIT 1");
+        let query = format!(
+            "SELECT start_time FROM spans WHERE {spans} AND kind IN ('server', 'consumer') LIMIT 1"
+        );
         Ok(!self
             .check
             .reader
