@@ -120,9 +120,12 @@ fn choose(mut waiting: Vec<Delivery>, pace: &Pace) -> Vec<Vec<Delivery>> {
     {
         waiting.truncate(1);
     }
+    // A long message is cut. So a flood gets a message of its own, and hides no other service.
+    let flooding = flooding_service(&waiting);
     let kind = |d: &Delivery| {
         (
             urgency(d),
+            flooding.as_deref() == Some(service_of(d)),
             d.integration.name.clone(),
             d.notification.tenant.clone(),
         )
@@ -130,6 +133,22 @@ fn choose(mut waiting: Vec<Delivery>, pace: &Pace) -> Vec<Vec<Delivery>> {
     let first = kind(&waiting[0]);
     waiting.retain(|delivery| kind(delivery) == first);
     vec![waiting]
+}
+
+/// Returns the service that most of the waiting groups are about, if they are many.
+fn flooding_service(waiting: &[Delivery]) -> Option<String> {
+    let mut counts: HashMap<&str, usize> = HashMap::new();
+    for delivery in waiting {
+        *counts.entry(service_of(delivery)).or_default() += 1;
+    }
+    let flood = MAX_WAITING.max(waiting.len() / 2);
+    let (service, _) = counts.into_iter().find(|(_, count)| *count > flood)?;
+    Some(service.to_owned())
+}
+
+fn service_of(delivery: &Delivery) -> &str {
+    let alerts = &delivery.notification.alerts;
+    alerts.first().map_or("", Alert::service)
 }
 
 async fn send_all(
