@@ -35,12 +35,14 @@ class Traffic:
             pass
 
     def break_cart(self, now, fault):
-        """In the last ten seconds the cart had a fault: for one product, in a new release, or in its store."""
+        """Ten seconds ago the cart got a fault: for one product, in a new release, or in its store."""
         if fault == "release":
             self.shop.release("cart", "1.9.5")
+        # A few slow seconds raise no alarm, so the slow store goes on for a minute.
+        seconds = 60 if fault == "dependency" else 10
         for visit in range(300):
             with contextlib.suppress(ShopError):
-                self._fill_cart(Clock(now - 10 + visit / 30), f"u{visit:03}", fault)
+                self._fill_cart(Clock(now - 10 + seconds * visit / 300), f"u{visit:03}", fault)
 
     def _ms(self, typical):
         """Durations have long tails."""

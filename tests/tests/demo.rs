@@ -17,6 +17,7 @@ async fn a_bad_release_is_named() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "tier slow"]
 async fn a_bad_dependency_is_named() -> Result<()> {
     shop("dependency", "Calls to valkey SET take").await
 }

@@ -7,7 +7,10 @@ use bonghwa_testkit::{FaultMix, Server, Store, seed};
 use bonghwa_tests::questions::{Data, ask};
 use bonghwa_tests::{On, on_every_store};
 
-on_every_store!(answers_stay_the_same_through_flushes);
+on_every_store!(
+    #[ignore = "tier slow"]
+    answers_stay_the_same_through_flushes
+);
 on_every_store!(answers_stay_the_same_through_a_restart);
 
 const ROUNDS: usize = 4;

@@ -22,23 +22,13 @@ async fn ask(theirs: std::ffi::OsString, queries: &str, seed: &str, more: &[&str
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "tier slow"]
 async fn answers_are_those_of_prometheus() -> Result<()> {
-    ask(tools::prometheus()?.into(), "500", "1", &[]).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn answers_on_native_histograms_are_those_of_the_reference() -> Result<()> {
-    ask("reference".into(), "300", "2", &["--native"]).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "tier optimised"]
-async fn thousands_of_answers_are_those_of_prometheus() -> Result<()> {
     ask(tools::prometheus()?.into(), "8000", "1", &[]).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "tier optimised"]
-async fn thousands_of_answers_on_native_histograms_are_those_of_the_reference() -> Result<()> {
+#[ignore = "tier slow"]
+async fn answers_on_native_histograms_are_those_of_the_reference() -> Result<()> {
     ask("reference".into(), "5000", "2", &["--native"]).await
 }

@@ -308,6 +308,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(256))]
 
         #[test]
+        #[ignore = "tier slow"]
         fn one_partition_changes_one_member_at_most(
             places in prop::collection::vec((0u8..4, 0u64..6), 2..40),
             gone in any::<prop::sample::Index>(),

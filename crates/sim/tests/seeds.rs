@@ -33,6 +33,7 @@ fn event_hash(seed: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "tier slow"]
 fn a_seed_is_a_run() {
     let first = event_hash("3");
     assert_eq!(event_hash("3"), first);

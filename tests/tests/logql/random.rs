@@ -295,6 +295,7 @@ async fn check_needle(server: &Server, record: &Record, base: i64) -> Result<()>
 }
 
 #[tokio::test]
+#[ignore = "tier slow"]
 async fn answers_equal_a_plain_filter() -> Result<()> {
     let server = Server::start_with(
         Store::Local,

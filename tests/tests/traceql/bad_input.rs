@@ -71,7 +71,7 @@ async fn send_chain(server: &Server, trace: u8, spans: i64) -> Result<()> {
 
 /// `SPANS=1000000` increases the size of the trace that gets truncated.
 #[tokio::test]
-#[ignore = "tier optimised"]
+#[ignore = "tier slow"]
 async fn a_large_trace_is_whole_and_a_huge_trace_is_cut() -> Result<()> {
     let huge = std::env::var("SPANS").map_or(Ok(220_000), |spans| spans.parse())?;
     let server = Server::start(Store::Local).await?;

@@ -116,6 +116,7 @@ async fn send_random(server: &Server) -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "tier slow"]
 async fn traceql_and_sql_select_the_same_spans() -> Result<()> {
     let server = Server::start(Store::Local).await?;
     send_random(&server).await?;

@@ -379,16 +379,19 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "tier slow"]
     fn spans_stay(seed: u64) {
         run(nothing_changes(Signal::Traces, seed));
     }
 
     #[test]
+    #[ignore = "tier slow"]
     fn samples_stay(seed: u64) {
         run(nothing_changes(Signal::Metrics, seed));
     }
 
     #[test]
+    #[ignore = "tier slow"]
     fn what_is_removed_is_what_queries_hide(seed: u64) {
         for signal in Signal::ALL {
             run(removals_take_out_what_queries_hide(signal, seed));

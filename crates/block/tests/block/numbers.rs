@@ -242,6 +242,7 @@ fn series(rng: &mut StdRng) -> Batch {
 }
 
 #[tokio::test]
+#[ignore = "tier slow"]
 async fn samples_of_all_encodings_are_the_same() {
     let mut rng = StdRng::seed_from_u64(22);
     let mut samples = 0;
@@ -254,6 +255,7 @@ async fn samples_of_all_encodings_are_the_same() {
 }
 
 #[tokio::test]
+#[ignore = "tier slow"]
 async fn damage_is_an_error_and_no_panic() {
     let mut rng = StdRng::seed_from_u64(23);
     let tenant = TenantId::default_tenant();

@@ -259,11 +259,13 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "tier slow"]
     fn no_span_is_lost(seed: u64) {
         nothing_is_lost(Signal::Traces, seed);
     }
 
     #[test]
+    #[ignore = "tier slow"]
     fn no_sample_is_lost(seed: u64) {
         nothing_is_lost(Signal::Metrics, seed);
     }

@@ -53,6 +53,7 @@ fn is_thin((_, piece): &&(TenantId, Piece)) -> bool {
 }
 
 #[test]
+#[ignore = "tier slow"]
 fn a_block_is_the_same_to_the_byte() {
     let mut thin = 0;
     for seed in 0..200 {

@@ -132,6 +132,7 @@ fn crash_everywhere(takes_effect: bool, deleting: bool) {
 }
 
 #[test]
+#[ignore = "tier slow"]
 fn nothing_is_lost_by_a_step_that_fails() {
     crash_everywhere(false, false);
 }

@@ -85,6 +85,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "tier slow"]
     fn deleted_rows_go(seed: u64) {
         run(async {
             let mut rng = StdRng::seed_from_u64(seed);

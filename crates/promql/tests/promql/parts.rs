@@ -44,6 +44,7 @@ fn each(mut check: impl FnMut(&Store, &Case) -> Vec<String>) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "tier slow"]
 fn every_divisible_case_is_the_same_in_parts() {
     let mut cases = 0;
     let failures = each(|store, case| {

@@ -109,6 +109,7 @@ fn chunks_have_a_bounded_size() {
 
 /// The series have different lengths and gaps, and the query has many steps.
 #[test]
+#[ignore = "tier slow"]
 fn pieces_of_series_come_together() {
     let params = Params::range(0, 9_000 * STEP, STEP);
     let histogram = Arc::new(Histogram {
@@ -164,6 +165,7 @@ fn pieces_of_series_come_together() {
 }
 
 #[test]
+#[ignore = "tier slow"]
 fn what_is_too_large_incomplete_or_of_another_query_is_refused() {
     for query in QUERIES {
         let chunks = sent(query, 0..3_000);

@@ -171,8 +171,19 @@ async fn a_dropped_answer_ends_its_query() {
     assert_eq!(rows(&cluster, "SELECT 1").await, ["1"]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn deep_queries_do_not_overflow_the_stack() {
+/// The threads have the server's stack size.
+#[test]
+fn deep_queries_do_not_overflow_the_stack() {
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(2)
+        .thread_stack_size(bonghwa_promql::syntax::STACK_BYTES)
+        .enable_all()
+        .build()
+        .unwrap();
+    runtime.block_on(runtime.spawn(deep_queries())).unwrap();
+}
+
+async fn deep_queries() {
     let cluster = limited(20_000, 256 << 20).await;
     let chain = |one: &str, by: &str, count: usize| vec![one; count].join(by);
     for query in [

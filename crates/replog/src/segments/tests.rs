@@ -285,7 +285,7 @@ fn cut_short(path: &Path, how: u64) {
 #[test]
 fn what_is_read_is_what_was_written() {
     for seed in 1..=6 {
-        let mut model = Model::new(seed * 0x9e37_79b9_7f4a_7c15);
+        let mut model = Model::new(0x9e37_79b9_7f4a_7c15_u64.wrapping_mul(seed));
         for _ in 0..400 {
             model.step();
             model.check();

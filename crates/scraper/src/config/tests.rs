@@ -388,19 +388,19 @@ fn booleans_are_those_of_yaml_1_1() {
 #[test]
 fn external_labels_name_variables_of_the_environment() {
     let text = "
-global: {external_labels: {a: '${CARGO_PKG_NAME}', b: '$$x', c: '${BONGHWA_IS_NOT_SET}', d: plain}}
-scrape_configs: [{job_name: '${CARGO_PKG_NAME}'}]";
+global: {external_labels: {a: '${CARGO_MANIFEST_DIR}', b: '$$x', c: '${BONGHWA_IS_NOT_SET}', d: plain}}
+scrape_configs: [{job_name: '${CARGO_MANIFEST_DIR}'}]";
     let job = load(text).unwrap().jobs.remove(0);
     let label = |name: &str, value: &str| (name.to_owned(), value.to_owned());
     assert_eq!(
         job.external_labels,
         [
-            label("a", "bonghwa-scraper"),
+            label("a", &std::env::var("CARGO_MANIFEST_DIR").unwrap()),
             label("b", "$x"),
             label("d", "plain")
         ]
     );
-    assert_eq!(job.name, "${CARGO_PKG_NAME}", "nowhere else");
+    assert_eq!(job.name, "${CARGO_MANIFEST_DIR}", "nowhere else");
 }
 
 #[test]
