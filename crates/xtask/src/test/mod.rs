@@ -27,7 +27,7 @@ pub struct Args {
     /// Run only the tests of this crate, e.g. `query`. The end-to-end tests are in `tests`
     #[arg(short, long, value_name = "CRATE")]
     package: Option<String>,
-    /// Run the tests of every tier. This needs Go, Java and a release build
+    /// Run the tests of every tier. This needs Go and Java
     #[arg(long, conflicts_with = "tier")]
     all: bool,
     /// Run this tier instead of the quick one. Can be repeated
@@ -116,9 +116,6 @@ fn run_tier(args: &Args, tier: Tier, programs: &[Program]) -> Result<Tally> {
     // A few selected tests install their own tools when they need them.
     if !args.is_narrowed() {
         tools::install(tier.tools())?;
-    }
-    if tier.server() == Profile::Release {
-        cargo::build_server(Profile::Release, &[])?;
     }
 
     say(&format!("tier {tier}: {} tests", count(programs, tier)));

@@ -56,9 +56,6 @@ impl Run<'_> {
         command.args(["--exact", "--include-ignored", "--color=never"]);
         command.args(&names).args(self.options);
 
-        if std::env::var_os("BONGHWA_BIN").is_none() {
-            command.env("BONGHWA_BIN", self.tier.server().program("bonghwa")?);
-        }
         if self.narrowed {
             command.env("XTASK", std::env::current_exe()?);
         }

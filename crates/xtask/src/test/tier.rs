@@ -5,7 +5,6 @@ use std::fmt;
 
 use anyhow::{Result, bail};
 
-use crate::cargo::Profile;
 use crate::tools::Tool;
 
 /// A set of tests that need the same things.
@@ -15,15 +14,13 @@ pub enum Tier {
     Quick,
     /// Needs Go or Java: the Collectors, Helm and the Java agent
     Peers,
-    /// Waits for long timers, or injects faults for minutes
+    /// Takes long: chaos, the simulation, long timers and much data
     Slow,
-    /// Needs the optimised server
-    Optimised,
 }
 
 impl Tier {
     /// All tiers, in the order in which they run.
-    pub const ALL: [Tier; 4] = [Tier::Quick, Tier::Peers, Tier::Slow, Tier::Optimised];
+    pub const ALL: [Tier; 3] = [Tier::Quick, Tier::Peers, Tier::Slow];
 
     /// Returns the tier of a test with this reason in `#[ignore = "..."]`. Any other reason is an
     /// error, because no command would run that test.
@@ -33,7 +30,7 @@ impl Tier {
             Some(tier) => Ok(*tier),
             None => bail!(
                 "the test {test} is ignored, and so would never run. \
-                 Give \"tier peers\", \"tier slow\" or \"tier optimised\" as its reason"
+                 Give \"tier peers\" or \"tier slow\" as its reason"
             ),
         }
     }
@@ -49,25 +46,14 @@ impl Tier {
                 Tool::SpringBoot,
             ],
             Tier::Slow => &[Tool::Iproute, Tool::S3],
-            Tier::Optimised => &[],
         }
     }
 
-    /// Returns the profile of the server that the tests start.
-    pub fn server(self) -> Profile {
-        match self {
-            Tier::Quick | Tier::Peers | Tier::Slow => Profile::Dev,
-            Tier::Optimised => Profile::Release,
-        }
-    }
-
-    /// Returns how many end-to-end tests run at once on each core. Most of them wait for servers,
-    /// but those of the optimised tier keep a core busy.
+    /// Returns how many end-to-end tests run at once on each core. Most of them wait for servers.
     pub fn tests_per_core(self) -> usize {
         match self {
             Tier::Quick => 4,
             Tier::Peers | Tier::Slow => 2,
-            Tier::Optimised => 1,
         }
     }
 }
@@ -78,7 +64,6 @@ impl fmt::Display for Tier {
             Tier::Quick => "quick",
             Tier::Peers => "peers",
             Tier::Slow => "slow",
-            Tier::Optimised => "optimised",
         })
     }
 }
@@ -90,7 +75,7 @@ mod tests {
     #[test]
     fn an_ignored_test_must_name_a_tier() {
         assert_eq!(Tier::of_ignored("a", "tier slow").unwrap(), Tier::Slow);
-        for reason in ["", "flaky", "tier quick", "tier optimized"] {
+        for reason in ["", "flaky", "tier quick", "tier slower"] {
             assert!(Tier::of_ignored("a", reason).is_err(), "{reason}");
         }
     }
