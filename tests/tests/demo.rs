@@ -12,6 +12,7 @@ async fn a_bad_value_is_named() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "tier slow"]
 async fn a_bad_release_is_named() -> Result<()> {
     shop("release", "service.version = 1.9.5, since").await
 }

@@ -14,6 +14,7 @@ const GROUPED: &str =
     "SELECT service_name, count(*) AS n, max(time) AS last FROM logs GROUP BY 1 ORDER BY 1";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "tier slow"]
 async fn two_queriers_answer_as_one_and_one_goes_on_alone() -> Result<()> {
     // Even the smallest query is shared.
     let Queriers {

@@ -149,6 +149,7 @@ async fn checked(server: &Server, alone: &Server, range: (i64, i64)) -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "tier slow"]
 async fn two_queriers_evaluate_as_one_and_one_goes_on_alone() -> Result<()> {
     let env = [
         ("BONGHWA_QUERY__DISTRIBUTED_SAMPLES", "1"),

@@ -145,12 +145,14 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "tier slow"]
     fn spans_are_exact(seed: u64) {
         block_equals_tail(Signal::Traces, seed);
         description_is_true(Signal::Traces, seed);
     }
 
     #[test]
+    #[ignore = "tier slow"]
     fn metrics_are_exact(seed: u64) {
         block_equals_tail(Signal::Metrics, seed);
         description_is_true(Signal::Metrics, seed);

@@ -54,6 +54,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 16, failure_persistence: None, ..Default::default() })]
 
     #[test]
+    #[ignore = "tier slow"]
     fn every_row_stays(seed: u64) {
         run(async {
             let mut rng = StdRng::seed_from_u64(seed);

@@ -36,7 +36,7 @@ fn number(point_kind: PointKind, value: u64) -> MetricRow {
 
 fn distribution(batch: &mut MetricBatch, n: i64, buckets: &str) -> MetricRow {
     let buckets = batch.common.arena.push(buckets.as_bytes());
-    let (count, sum) = (4 * n as u64, n as f64 / 2.0);
+    let (count, sum) = ((4 * n) as u64, n as f64 / 2.0);
     MetricRow {
         point_kind: PointKind::Distribution,
         count,
@@ -83,7 +83,7 @@ const METRICS: [Kind; 6] = [
         name: "requests",
         metric_type: MetricType::Sum,
         temporality: 2,
-        sample: |_, n| number(PointKind::Int, 30 * n as u64),
+        sample: |_, n| number(PointKind::Int, (30 * n) as u64),
     },
     Kind {
         name: "rpc",

@@ -1,9 +1,10 @@
 //! Runs the tests of one tier, and counts the results.
 //!
-//! The end-to-end tests mostly wait for servers. So several of them run on each core, and the other
-//! programs use the idle time, one after another.
+//! The end-to-end tests mostly wait for servers. So several of them run on each core, and two
+//! programs run at once.
 
 use std::io::{BufRead as _, BufReader};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::available_parallelism;
 use std::time::Instant;
 
@@ -36,16 +37,20 @@ pub struct Tally {
 impl Run<'_> {
     /// Runs the programs that have tests in this tier.
     pub fn side_by_side(&self, programs: &[Program]) -> Result<Tally> {
-        let lane = |end_to_end: bool| {
+        let mut waiting = Vec::from_iter(programs);
+        waiting.retain(|program| !program.names(self.tier).is_empty());
+        // The end-to-end tests take longest, so they start first.
+        waiting.sort_by_key(|program| !program.end_to_end);
+
+        let next = AtomicUsize::new(0);
+        let lane = || {
             let mut tally = Tally::default();
-            for program in programs {
-                if program.end_to_end == end_to_end && !program.names(self.tier).is_empty() {
-                    tally.add(self.program(program)?);
-                }
+            while let Some(program) = waiting.get(next.fetch_add(1, Ordering::Relaxed)) {
+                tally.add(self.program(program)?);
             }
             Ok(tally)
         };
-        let (mut tally, others) = beside(|| lane(true), || lane(false))?;
+        let (mut tally, others) = beside(lane, lane)?;
         tally.add(others);
         Ok(tally)
     }
@@ -71,7 +76,7 @@ impl Run<'_> {
         // The pipe ends only when this process has closed its writing end too.
         drop(command);
 
-        // Only one program prints as it goes, so that the reports of failures stay whole.
+        // The other programs print only if they fail, so that their reports stay whole.
         let live = program.end_to_end || self.narrowed;
         let mut printed = Vec::new();
         for row in BufReader::new(reader).split(b'\n') {
