@@ -43,8 +43,9 @@ struct Arguments {
     quiet: bool,
 }
 
-/// The real time after which a run counts as stuck and is killed.
-const LONGEST: Duration = Duration::from_secs(120);
+/// The real time after which a run counts as stuck and is killed. An unoptimised run on a busy
+/// machine can take minutes.
+const LONGEST: Duration = Duration::from_secs(900);
 
 fn main() -> Result<ExitCode> {
     let arguments = Arguments::parse();
