@@ -2,6 +2,7 @@
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let root = "../../proto";
     let files = [
+        "bonghwa/v1/bucket.proto",
         "bonghwa/v1/catalog.proto",
         "bonghwa/v1/compaction.proto",
         "bonghwa/v1/tenants.proto",

@@ -10,6 +10,7 @@ mod commands;
 mod corrections;
 mod crash;
 mod cut_off;
+mod dashboards;
 mod delivery;
 mod demo;
 mod flush;

@@ -83,7 +83,7 @@ async fn refused_start(server: &mut Server) -> Result<()> {
     let log = server.log_tail();
     for words in [
         "holds blocks (logs/",
-        "`bonghwa meta rebuild`",
+        "`bonghwa meta restore`",
         "an empty prefix",
     ] {
         ensure!(log.contains(words), "the log lacks {words:?}:\n{log}");

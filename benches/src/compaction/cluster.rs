@@ -52,6 +52,7 @@ impl MetaClient for Meta {
         Ok(v1::HeartbeatResponse {
             known: true,
             version: self.state.lock().catalog().version(),
+            ..Default::default()
         })
     }
 

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use bonghwa_meta::Source;
 use bonghwa_scraper::ScrapeConfig;
 use clap::{Args, Parser, Subcommand};
 
@@ -87,9 +88,20 @@ enum BlockCommand {
 
 #[derive(Subcommand)]
 enum MetaCommand {
-    /// Rebuild the catalog in an empty data directory from the blocks in the object store. Stop the
-    /// server first.
-    Rebuild(ServeFlags),
+    /// Restore a lost or outdated catalog from meta's backup in the object store, and the blocks
+    /// that came after it. Stop the cluster first.
+    Restore(RestoreArgs),
+    /// Like `restore`, but read the list of blocks from all their footers, and do without a backup
+    /// if none can be read.
+    Rebuild(RestoreArgs),
+}
+
+#[derive(Args)]
+struct RestoreArgs {
+    #[command(flatten)]
+    restore: commands::meta::RestoreFlags,
+    #[command(flatten)]
+    flags: ServeFlags,
 }
 
 /// The flags of `serve`. Each also has a key in the configuration file and an environment variable
@@ -127,6 +139,10 @@ pub struct ServeFlags {
     /// Leave the cluster on shutdown. This node's partitions are replaced and flushed first.
     #[arg(long)]
     drain_on_shutdown: bool,
+    /// Only answer queries from the object store, and change nothing there. Another cluster may be
+    /// using it.
+    #[arg(long)]
+    read_only: bool,
     /// Directory for the replicated log and, by default, the blocks [default: ./bonghwa-data].
     #[arg(long, value_name = "DIR")]
     data_dir: Option<String>,
@@ -205,6 +221,7 @@ impl ServeFlags {
                 "drain_on_shutdown",
                 self.drain_on_shutdown.then(|| "true".to_owned()),
             ),
+            ("read_only", self.read_only.then(|| "true".to_owned())),
             ("data_dir", self.data_dir),
             ("http_listen", self.http_listen),
             ("grpc_listen", self.grpc_listen),
@@ -294,8 +311,16 @@ pub fn run(cli: Cli) -> Result<()> {
         Command::Block(BlockCommand::Verify { paths, flags }) => {
             runtime()?.block_on(commands::block::verify(&paths, &flags.load()?))
         }
-        Command::Meta(MetaCommand::Rebuild(flags)) => {
-            runtime()?.block_on(commands::meta::rebuild(flags.load()?))
+        Command::Meta(command) => {
+            let (args, source) = match command {
+                MetaCommand::Restore(args) => (args, Source::Backup),
+                MetaCommand::Rebuild(args) => (args, Source::Footers),
+            };
+            runtime()?.block_on(commands::meta::restore(
+                args.flags.load()?,
+                args.restore,
+                source,
+            ))
         }
     }
 }

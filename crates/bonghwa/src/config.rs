@@ -53,8 +53,8 @@ pub struct Config {
     /// Empty: this process runs meta itself.
     pub join: String,
     /// The gRPC addresses (HOST:PORT) of all meta nodes, including this one, separated by commas.
-    /// Set the same list on every node with the role `meta`, and on no other node. Empty: this node
-    /// is the only meta node.
+    /// Set it on every node with the role `meta`, and on no other node. A new node joins the group
+    /// of the others. Empty: this node is the only meta node.
     pub meta_peers: String,
     /// Number of ingesters that store each partition. 0 chooses it automatically: 1 if `target` is
     /// `all`, otherwise 3.
@@ -62,6 +62,9 @@ pub struct Config {
     /// Whether the node leaves the cluster on shutdown. Its partitions are then replaced and
     /// flushed before it exits.
     pub drain_on_shutdown: bool,
+    /// Whether the node only answers queries from the object store. It joins no cluster, changes
+    /// nothing, and sees what the store's owner has flushed.
+    pub read_only: bool,
     /// Directory for the replicated log. It also holds the blocks, unless `object_store` is set.
     pub data_dir: PathBuf,
     /// Listen address for all HTTP APIs.
@@ -115,8 +118,26 @@ pub struct Config {
     pub ruler: Ruler,
     /// URLs that the ruler probes every 15 s.
     pub probes: Vec<String>,
+    /// The web console.
+    pub console: Console,
     /// Bonghwa's own telemetry.
     pub telemetry: Telemetry,
+}
+
+/// The web console.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Console {
+    /// Directory of dashboards in Grafana's JSON. All tenants see them, and nobody can change them
+    /// in the console. Empty: none.
+    pub dashboards: PathBuf,
+}
+
+impl Console {
+    /// Returns the directory of dashboards, if there is one.
+    pub fn dashboards(&self) -> Option<PathBuf> {
+        Some(self.dashboards.clone()).filter(|path| !path.as_os_str().is_empty())
+    }
 }
 
 /// S3-compatible object stores.
@@ -186,6 +207,9 @@ pub struct Cluster {
     pub log_heartbeat: Time,
     /// How long a draining node may take before the process ends anyway.
     pub drain_timeout: Time,
+    /// How often meta renews its claim on the object store, and backs itself up there. A read-only
+    /// node looks for new blocks as often.
+    pub backup_interval: Time,
 }
 
 /// The distributor.
@@ -252,8 +276,8 @@ pub struct Ingester {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Telemetry {
-    /// Log filter in the syntax of `tracing`, for example `info,openraft=error` or
-    /// `info,bonghwa_ingester=debug`.
+    /// Log filter in the syntax of `tracing`, for example `info,openraft=off` or
+    /// `info,bonghwa_ingester=debug`. openraft logs an error for each message to a stopped node.
     pub log: String,
     /// Format of the node's own log: `text` or `json`.
     pub log_format: String,
@@ -278,6 +302,7 @@ impl Default for Config {
             meta_peers: String::new(),
             replication_factor: 0,
             drain_on_shutdown: false,
+            read_only: false,
             data_dir: "./bonghwa-data".into(),
             http_listen: "0.0.0.0:7800".into(),
             grpc_listen: "0.0.0.0:7801".into(),
@@ -302,6 +327,7 @@ impl Default for Config {
             scrape: Scrape::default(),
             ruler: Ruler::default(),
             probes: Vec::new(),
+            console: Console::default(),
             telemetry: Telemetry::default(),
         }
     }
@@ -316,6 +342,7 @@ impl Default for Cluster {
             lost_after: Time(Duration::from_secs(600)),
             log_heartbeat: Time(Duration::from_millis(200)),
             drain_timeout: Time(Duration::from_secs(300)),
+            backup_interval: Time(Duration::from_secs(60)),
         }
     }
 }
@@ -360,7 +387,7 @@ impl Default for Ingester {
 impl Default for Telemetry {
     fn default() -> Self {
         Telemetry {
-            log: "info,openraft=error".into(),
+            log: "info,openraft=off".into(),
             log_format: "text".into(),
             otlp_endpoint: String::new(),
             otlp_interval: Time(std::time::Duration::from_secs(15)),
@@ -373,8 +400,12 @@ impl Config {
     /// Returns the roles to run. `all` excludes meta if `join` is set and `meta_peers` is not. The
     /// scraper runs only with a scrape configuration.
     pub fn roles(&self) -> anyhow::Result<Roles> {
-        let roles =
-            Roles::parse(&self.target).map_err(|message| anyhow::anyhow!("target: {message}"))?;
+        let target = if self.read_only {
+            "querier"
+        } else {
+            &self.target
+        };
+        let roles = Roles::parse(target).map_err(|message| anyhow::anyhow!("target: {message}"))?;
         let roles = if self.scrape.is_on() {
             roles
         } else {

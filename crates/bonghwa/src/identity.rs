@@ -1,7 +1,7 @@
 //! A node's identity: its name, and an incarnation number that distinguishes it from a copy of its
 //! disk.
 //!
-//! The disk stores the name from the first start, because the log's votes belong to that name. It
+//! The disk stores the name from the first start, because a host's name may change. It
 //! also stores the incarnation that meta knows. Each start picks a new incarnation, writes it
 //! beside the old one, registers, and then removes the old one. A crash in between leaves both, and
 //! meta knows one of them. A copied disk holds an outdated incarnation.
@@ -21,7 +21,7 @@ use crate::storage;
 /// Who this node is in the cluster.
 #[derive(Clone, Debug)]
 pub struct Identity {
-    /// The id for votes in the log, derived from the name.
+    /// The id in the catalog, and for votes in the log.
     pub id: u64,
     /// The name that the data directory has known since its first start.
     pub name: String,
@@ -51,7 +51,7 @@ impl Identity {
         let path = config.data_dir.join("node-incarnation");
         let previous = incarnations(&path)?;
         let identity = Identity {
-            id: node_id(&name),
+            id: crate::disk_id::of_log(&config.data_dir.join("log"), &name)?,
             name,
             incarnation: seam::random() | 1,
             previous,

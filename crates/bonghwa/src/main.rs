@@ -6,6 +6,7 @@ mod commands;
 mod compression;
 mod config;
 mod deferred_role;
+mod disk_id;
 mod identity;
 mod limits;
 mod listen;
@@ -15,14 +16,17 @@ mod overrides;
 mod pages;
 mod peer;
 mod prometheus;
+mod ring;
 mod roles;
 mod selfotel;
 mod serve;
 mod sinks;
 mod storage;
 mod tenancy;
+mod trouble;
 mod units;
 mod version;
+mod waiting;
 
 use std::process::ExitCode;
 

@@ -11,9 +11,12 @@ use bonghwa_protocol::{MetaClient, RemoteOptions, RpcError, v1};
 
 use crate::identity::Identity;
 use crate::peer::identify;
+use crate::waiting::Waiting;
 
-/// How long a starting node looks for meta before it logs that it is still waiting.
+/// How long the copy of the catalog may take to show a registration.
 const PATIENCE: Duration = Duration::from_secs(10);
+/// A restart of a meta node may take this long, and is no reason for a warning.
+const CUT_OFF: Duration = Duration::from_secs(20);
 
 /// Returns the age at which responses report the node's copy of the catalog as stale, for this
 /// heartbeat interval.
@@ -44,7 +47,53 @@ impl Member {
             roles: self.roles.clone(),
             incarnation: self.identity.incarnation,
             version: env!("CARGO_PKG_VERSION").to_owned(),
+            meta_group: None,
         }
+    }
+
+    /// Takes the node's name from another disk that has it, unless that one is running. The cluster
+    /// then replaces the other disk's replicas.
+    pub async fn take_name(
+        &self,
+        meta: &dyn MetaClient,
+        view: &ClusterView,
+        options: &RemoteOptions,
+    ) -> Result<()> {
+        let Identity {
+            id,
+            name,
+            incarnation,
+            ..
+        } = &self.identity;
+        let catalog = view.current();
+        let is_held = catalog
+            .node_named(name)
+            .is_some_and(|holder| holder.id != *id);
+        let was_retired = catalog
+            .node(*id)
+            .is_some_and(|node| node.former_name().is_some());
+        if *incarnation == 0 || !(is_held || was_retired) {
+            return Ok(());
+        }
+        self.refuse_running_twin(view, options).await?;
+
+        let take = v1::TakeName {
+            node: *id,
+            name: name.clone(),
+        };
+        let result = execute(meta, Kind::TakeName(take)).await?;
+        if let Some(Outcome::Rejection(rejection)) = result.outcome {
+            bail!(
+                "node {name} is known with another disk, and this one cannot take its place yet: {}",
+                rejection.message
+            );
+        }
+        view.wait_for_version(result.version, PATIENCE).await?;
+        tracing::warn!(
+            node = name,
+            "this data directory takes the place of another, which now counts as lost"
+        );
+        Ok(())
     }
 
     /// Registers the node, and retries until meta has a leader. Fails if another process has this
@@ -108,18 +157,7 @@ impl Member {
             node: Some(node),
             previous_incarnation,
         });
-        let command = v1::Command {
-            kind: Some(register),
-        };
-        loop {
-            match meta.execute(command.clone()).await {
-                Ok(result) => return Ok(result),
-                Err(error) if error.is_retryable() => {
-                    tracing::warn!(%error, "meta does not answer; this node waits to be registered");
-                }
-                Err(error) => return Err(error).context("registering with meta"),
-            }
-        }
+        execute(meta, register).await
     }
 
     /// A copy of a running node's disk has the newest incarnation. Only a call to the running node
@@ -127,13 +165,13 @@ impl Member {
     async fn refuse_running_twin(&self, view: &ClusterView, options: &RemoteOptions) -> Result<()> {
         let catalog = view.current();
         let Some(known) = catalog
-            .node(self.identity.id)
+            .node_named(&self.identity.name)
             .filter(|n| n.address != self.address)
         else {
             return Ok(());
         };
         match identify(&known.address, options).await {
-            Ok(twin) if twin.id == self.identity.id => bail!(
+            Ok(twin) if twin.id == known.id => bail!(
                 "node {:?} is running at {}: this data directory is a copy of its, or the name is taken; use \
                  another --node-name with an empty data directory",
                 self.identity.name,
@@ -161,6 +199,7 @@ impl Member {
                 Ok(v1::HeartbeatResponse {
                     known: true,
                     version,
+                    ..
                 }) => view.expect(version, asked),
                 // Meta removed the node while it was silent, or another process replaced it.
                 Ok(v1::HeartbeatResponse { known: false, .. }) => {
@@ -178,7 +217,7 @@ impl Member {
                 Err(error) => tracing::debug!(%error, "a heartbeat was not heard"),
             }
             let age = view.age();
-            if stale != (age > stale_after(every)) {
+            if stale != (age > stale_after(every).max(CUT_OFF)) {
                 stale = !stale;
                 match stale {
                     true => tracing::warn!(
@@ -191,6 +230,21 @@ impl Member {
                 }
             }
             seam::sleep(every).await;
+        }
+    }
+}
+
+/// Runs a command of the registration, and retries until meta has a leader.
+async fn execute(meta: &dyn MetaClient, kind: Kind) -> Result<v1::CommandResult> {
+    let command = v1::Command { kind: Some(kind) };
+    let mut waiting = Waiting::begin();
+    loop {
+        match meta.execute(command.clone()).await {
+            Ok(result) => return Ok(result),
+            Err(error) if error.is_retryable() => {
+                waiting.still(format_args!("meta to register this node: {error}"))
+            }
+            Err(error) => return Err(error).context("registering with meta"),
         }
     }
 }
@@ -226,25 +280,4 @@ pub async fn drain(
         Ok(_) => Ok(()),
         Err(error) => Err(RpcError::timeout(error.to_string())),
     }
-}
-
-/// Asks the other meta nodes for their names until all have answered. The names define the log's
-/// members, so every node needs them before the first vote.
-pub async fn identify_peers(addresses: &[String], options: &RemoteOptions) -> Vec<(u64, String)> {
-    let ask = |address: String| async move {
-        let mut tries = 0u32;
-        loop {
-            match identify(&address, options).await {
-                Ok(identity) => return (identity.id, address),
-                Err(error) => {
-                    tries += 1;
-                    if tries.is_multiple_of(20) {
-                        tracing::warn!(address, %error, "waiting for a meta node to say who it is");
-                    }
-                    seam::sleep(Duration::from_millis(250)).await;
-                }
-            }
-        }
-    };
-    futures::future::join_all(addresses.iter().cloned().map(ask)).await
 }

@@ -1,50 +1,31 @@
 //! Endpoints for operators: health, metrics, configuration, the ring and `/admin`.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::Router;
 use axum::extract::{Path, Query, State};
-use axum::response::{Html, IntoResponse, Response};
+use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
-use bonghwa_cluster::{Catalog, seam};
-use bonghwa_model::Signal;
+use bonghwa_cluster::Catalog;
 use bonghwa_protocol::v1::NodeState;
 use bonghwa_protocol::v1::command::Kind;
 use bonghwa_protocol::v1::command_result::Outcome;
 use bonghwa_protocol::{RpcError, RpcErrorKind, v1};
-use http::{HeaderMap, StatusCode, header};
-use serde_json::{Value, json};
+use http::{StatusCode, header};
+use serde_json::json;
 
 use crate::config::Config;
 use crate::node::Node;
-
-/// The node columns of `/ring` and `bonghwa ring`.
-pub const NODE_COLUMNS: &[&str] = &["name", "state", "zone", "roles", "address"];
-/// The partition columns of `/ring` and `bonghwa ring`.
-pub const PARTITION_COLUMNS: &[&str] = &[
-    "partition",
-    "state",
-    "replicas",
-    "leader",
-    "watermark",
-    "position",
-    "head_bytes",
-    "log_bytes",
-];
-
-/// How long `/ring` waits for the ingesters' status.
-const STATUS: Duration = Duration::from_secs(2);
+use crate::ring::{self, node_state};
 
 /// Returns the routes; all of them answer only once the node is ready.
 pub fn router(node: Arc<Node>, config: &Config) -> Router {
     let yaml = config.to_yaml();
     Router::new()
-        .route("/ready", get(|| async { "ready\n" }))
+        .route("/ready", get(ready))
         .route("/health", get(|| async { "ok\n" }))
         // Prometheus uses these paths.
-        .route("/-/ready", get(|| async { "ready\n" }))
+        .route("/-/ready", get(ready))
         .route("/-/healthy", get(|| async { "ok\n" }))
         .route("/metrics", get(metrics))
         .route(
@@ -55,10 +36,24 @@ pub fn router(node: Arc<Node>, config: &Config) -> Router {
             "/version",
             get(|| async { axum::Json(crate::version::BUILD) }),
         )
-        .route("/ring", get(ring))
+        .route("/ring", get(ring::serve))
         .route("/admin/flush", post(flush))
         .route("/admin/nodes/{name}/drain", post(drain).delete(undrain))
         .with_state(node)
+}
+
+async fn ready(State(node): State<Arc<Node>>) -> Response {
+    let Some(log) = node.log_behind() else {
+        return "ready\n".into_response();
+    };
+    let body =
+        format!("catching up: the leader of {log} has not brought this node up to date yet\n");
+    (
+        StatusCode::SERVICE_UNAVAILABLE,
+        [(header::RETRY_AFTER, "1")],
+        body,
+    )
+        .into_response()
 }
 
 /// Flushes every ingester of the cluster.
@@ -167,8 +162,18 @@ async fn set_state(node: &Node, name: &str, kind: Kind) -> Response {
     }
 }
 
-/// A partition needs as many ingesters as it has replicas.
+/// Meta needs a node, and a partition needs as many ingesters as it has replicas.
 fn cannot_leave(catalog: &Catalog, leaving: &v1::Node) -> Option<String> {
+    let is_last_meta = catalog
+        .active_nodes("meta")
+        .all(|node| node.id == leaving.id);
+    if leaving.has_role("meta") && !leaving.has_role("ingester") && is_last_meta {
+        return Some(format!(
+            "node {} is the last active meta node: start another one first",
+            leaving.name
+        ));
+    }
+
     let keeps = catalog
         .all_partitions()
         .filter(|p| p.replicas.contains(&leaving.id));
@@ -191,119 +196,4 @@ async fn metrics(State(node): State<Arc<Node>>) -> Response {
         Ok(text) => ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], text).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
     }
-}
-
-/// Serves the ring as JSON if the client asks for it, and otherwise as HTML.
-async fn ring(State(node): State<Arc<Node>>, headers: HeaderMap) -> Response {
-    let catalog = node.view.current();
-    let partitions = partitions(&node, &catalog).await;
-    let nodes: Vec<Value> = catalog
-        .nodes()
-        .map(|n| {
-            let (state, roles, level) = (node_state(n.effective_state()), Vec::from_iter(n.role_names()), n.feature_level());
-            json!({ "id": n.id, "name": n.name, "state": state, "address": n.address, "zone": n.zone, "roles": roles, "level": level })
-        })
-        .collect();
-    let blocks = catalog.block_count();
-    if headers
-        .get(header::ACCEPT)
-        .and_then(|a| a.to_str().ok())
-        .is_some_and(|a| a.contains("text/html"))
-    {
-        return Html(page(catalog.version(), blocks, &nodes, &partitions)).into_response();
-    }
-    axum::Json(json!({ "version": catalog.version(), "blocks": blocks, "nodes": nodes, "partitions": partitions }))
-        .into_response()
-}
-
-/// Returns the catalog's partitions, with the status that their leaders report.
-async fn partitions(node: &Node, catalog: &Catalog) -> Vec<Value> {
-    let said = seam::timeout(STATUS, node.ingesters.status()).await;
-    let said = said.ok().and_then(Result::ok).unwrap_or_default();
-    let leaders: BTreeMap<&str, &v1::PartitionStatus> = said
-        .iter()
-        .filter(|s| s.leads)
-        .map(|s| (s.partition.as_str(), s))
-        .collect();
-    let name = |id: u64| {
-        catalog
-            .node(id)
-            .map_or_else(|| format!("{id:x}"), |n| n.name.clone())
-    };
-    let row = |partition: &Arc<v1::Partition>| {
-        let leader = leaders.get(partition.name.as_str());
-        json!({
-            "partition": partition.name,
-            "state": partition_state(partition.state()),
-            "replicas": partition.replicas.iter().map(|id| name(*id)).collect::<Vec<_>>(),
-            "leader": leader.map(|s| name(s.leader)),
-            "watermark": partition.watermark,
-            "position": leader.map(|s| s.position),
-            "head_bytes": leader.map(|s| s.head_bytes),
-            "log_bytes": leader.map(|s| s.log_bytes),
-        })
-    };
-    Signal::ALL
-        .into_iter()
-        .flat_map(|signal| catalog.partitions(signal))
-        .map(row)
-        .collect()
-}
-
-fn partition_state(state: v1::PartitionState) -> &'static str {
-    match state {
-        v1::PartitionState::Creating => "creating",
-        v1::PartitionState::Active => "active",
-        v1::PartitionState::Sealed => "sealed",
-        v1::PartitionState::Unspecified => "unknown",
-    }
-}
-
-fn node_state(state: NodeState) -> &'static str {
-    match state {
-        NodeState::Active | NodeState::Unspecified => "active",
-        NodeState::Unreachable => "unreachable",
-        NodeState::Draining => "draining",
-        NodeState::Lost => "lost",
-    }
-}
-
-fn page(version: u64, blocks: usize, nodes: &[Value], partitions: &[Value]) -> String {
-    format!(
-        "<!doctype html><meta charset=utf-8><title>Bonghwa ring</title>\
-         <style>body{{font:15px/1.5 system-ui;margin:2rem;color:#222}}table{{border-collapse:collapse;margin:1rem 0 2rem}}\
-         th,td{{padding:.35rem .9rem;border-bottom:1px solid #ddd;text-align:left}}td{{font-variant-numeric:tabular-nums}}</style>\
-         <h1>Ring</h1><p>Catalog version {version}, {blocks} blocks.</p><h2>Nodes</h2>{}<h2>Partitions</h2>{}",
-        table(nodes, NODE_COLUMNS),
-        table(partitions, PARTITION_COLUMNS),
-    )
-}
-
-fn table(rows: &[Value], columns: &[&str]) -> String {
-    let cell = |value: &Value| match value {
-        Value::String(text) => text.clone(),
-        Value::Array(items) => items
-            .iter()
-            .map(|i| i.as_str().unwrap_or("?").to_owned())
-            .collect::<Vec<_>>()
-            .join(", "),
-        Value::Null => String::new(),
-        other => other.to_string(),
-    };
-    let escape = |text: String| text.replace('&', "&amp;").replace('<', "&lt;");
-    let head: String = columns
-        .iter()
-        .map(|c| format!("<th>{}</th>", c.replace('_', " ")))
-        .collect();
-    let body: String = rows
-        .iter()
-        .map(|row| {
-            let cells: String = columns
-                .iter()
-                .map(|c| format!("<td>{}</td>", escape(cell(&row[*c]))))
-                .collect();
-            format!("<tr>{cells}</tr>")
-        })
-        .collect();
-    format!("<table><tr>{head}</tr>{body}</table>")
 }

@@ -30,7 +30,7 @@ use crate::listen::{Listeners, for_browsers, without_silent};
 use crate::membership::{self, Member};
 use crate::node::{self, Node, PeerServices};
 use crate::peer::PeerService;
-use crate::{limits, overrides, pages, prometheus, selfotel};
+use crate::{limits, overrides, pages, prometheus, selfotel, trouble};
 
 /// How long requests under way may take after a signal.
 const DRAIN: Duration = Duration::from_secs(10);
@@ -97,10 +97,7 @@ pub async fn serve(config: Config) -> Result<()> {
     let internal = tonic::service::Routes::new(MetaServer::service(doors.meta.clone()))
         .add_service(IngesterServer::service(doors.ingester.clone()))
         .add_service(GraphServer::service(doors.graph.clone()))
-        .add_service(PeerService::service(
-            member.introduction(),
-            doors.host.clone(),
-        ));
+        .add_service(PeerService::service(member.introduction(), &doors));
     let internal = doors.worker.add_to(internal);
     let peers = listen_grpc(grpc, internal, tls, hung_up)?;
 
@@ -124,6 +121,13 @@ pub async fn serve(config: Config) -> Result<()> {
     router = router.merge(prometheus::router(node.clone(), &config));
     router = router.merge(limits::router(node.clone(), config.limits.clone()));
     router = router.merge(overrides::router(node.view.clone(), &config));
+    router = router.merge(bonghwa_console::files::router());
+    router = router.merge(bonghwa_console::dashboards::router(
+        node.member.identity.id,
+        node.meta.clone(),
+        node.view.clone(),
+        config.console.dashboards(),
+    ));
     if let Some(receiver) = &node.receiver {
         router = router.merge(bonghwa_distributor::http::router(receiver.clone()));
     }
@@ -185,6 +189,7 @@ pub async fn serve(config: Config) -> Result<()> {
     ));
     tracing::info!("ready");
     telemetry.begin();
+    let troubles = seam::spawn(trouble::watch(node.clone()));
 
     tokio::select! {
         signalled = signal() => signalled?,
@@ -192,6 +197,7 @@ pub async fn serve(config: Config) -> Result<()> {
         // again.
         error = node.failed() => return Err(error),
     }
+    troubles.stop().await;
     node.stop_writing().await;
     node.drain().await;
     tracing::info!(

@@ -6,6 +6,7 @@
 //! Queries and writes do not call meta. They read `ClusterView::current`.
 
 mod backoff;
+mod bucket;
 mod catalog;
 mod deletes;
 mod directory;
@@ -18,10 +19,12 @@ mod records;
 pub mod shards;
 mod tenants;
 mod time_index;
+mod trouble;
 mod view;
 
 pub use backoff::Backoff;
 pub use bonghwa_seam as seam;
+pub use bucket::{ObjectName, sync_object};
 pub use catalog::Catalog;
 pub use deletes::create_delete;
 pub use directory::{ClusterDirectory, Connect, Directory, connect_ingester};
@@ -32,13 +35,13 @@ pub use meta_router::MetaRouter;
 pub use records::Records;
 pub use tenants::StoredTenants;
 pub use time_index::TenantBlock;
+pub use trouble::Trouble;
 pub use view::ClusterView;
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-/// Returns a node's default id: 53 bits of the hash of its name. So nodes know each other's ids
-/// before meta is available, and ids survive a catalog rebuild. The id is never 0 and fits into a
-/// JSON number.
+/// Returns 53 bits of the hash of a name. This is the id of a node without a disk, and of a disk
+/// from before 0.2.0. The id is never 0 and fits into a JSON number.
 pub fn node_id(name: &str) -> u64 {
     (xxh3_64(name.as_bytes()) >> 11).max(1)
 }

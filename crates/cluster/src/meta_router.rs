@@ -193,9 +193,12 @@ fn is_repeatable(command: &v1::Command) -> bool {
             | Kind::CollectGarbage(_)
             | Kind::SetTenantLimits(_)
             | Kind::ElectReplica(_)
+            | Kind::TakeName(_)
             | Kind::WriteRecords(_),
         ) => true,
-        Some(Kind::CreatePartition(_) | Kind::RestoreCatalog(_)) | None => false,
+        Some(Kind::CreatePartition(_) | Kind::RestoreCatalog(_) | Kind::RestoreState(_)) | None => {
+            false
+        }
     }
 }
 

@@ -10,7 +10,7 @@ use prost::bytes::Bytes;
 const DAMAGED: &str = "damaged/";
 
 /// The key prefix of the records that mark full disks. The node's id follows it.
-const FULL: &str = "full/";
+pub(crate) const FULL: &str = "full/";
 
 impl crate::Catalog {
     /// Returns whether a node has reported that its disk is full.

@@ -218,7 +218,8 @@ async fn follow(meta: Arc<dyn MetaClient>, shared: Arc<Shared>) {
                     let event = match event {
                         Ok(event) => event,
                         Err(error) => {
-                            tracing::warn!(kind = error.kind.as_str(), %error, "the watch on meta broke");
+                            // The node's heartbeats warn if its catalog gets old.
+                            tracing::debug!(kind = error.kind.as_str(), %error, "the watch on meta broke");
                             break;
                         }
                     };
@@ -237,7 +238,7 @@ async fn follow(meta: Arc<dyn MetaClient>, shared: Arc<Shared>) {
                 }
             }
             Err(error) => {
-                tracing::warn!(kind = error.kind.as_str(), %error, "meta cannot be watched")
+                tracing::debug!(kind = error.kind.as_str(), %error, "meta cannot be watched")
             }
         }
         backoff.wait().await;

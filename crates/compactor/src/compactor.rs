@@ -7,12 +7,13 @@ use bonghwa_protocol::MetaClient;
 use futures::{StreamExt, stream};
 use tokio::sync::Mutex;
 
+use crate::garbage::Garbage;
 use crate::job::Worker;
 use crate::lease::Commands;
 use crate::options::nanos;
 use crate::scrub::Scrub;
 use crate::{
-    CompactorError, CompactorOptions, Job, RunReport, Storage, deletes, garbage, metrics, plan,
+    CompactorError, CompactorOptions, Job, RunReport, Storage, deletes, metrics, orphans, plan,
 };
 
 /// The maximum number of planning rounds per run. Flushed blocks become small blocks, and those
@@ -32,6 +33,7 @@ pub struct Compactor {
 struct Running {
     /// The time of the last search for orphans, in Unix nanoseconds.
     searched: Option<i64>,
+    garbage: Garbage,
 }
 
 impl Compactor {
@@ -97,14 +99,17 @@ impl Compactor {
         let (commands, storage, options) = (&self.commands, &self.storage, &self.options);
         let closed = deletes::close(commands).await;
         report.deletes_closed = counted(&mut report, "closing deletes", closed);
-        let collected = garbage::collect(commands, storage, options, now).await;
+        let collected = running
+            .garbage
+            .collect(commands, storage, options, now)
+            .await;
         report.garbage_deleted = counted(&mut report, "deleting replaced objects", collected);
         metrics::GARBAGE.inc_by(report.garbage_deleted);
         if running
             .searched
             .is_none_or(|last| now.saturating_sub(last) >= nanos(options.orphan_interval))
         {
-            let found = garbage::orphans(commands, storage, options, now).await;
+            let found = orphans::search(commands, storage, options, now).await;
             // Also after a failure: a long listing in every run would hold up compaction.
             running.searched = Some(now);
             report.orphans_deleted = counted(&mut report, "searching for orphans", found);

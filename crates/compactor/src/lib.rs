@@ -17,6 +17,7 @@ mod job;
 mod lease;
 mod metrics;
 mod options;
+mod orphans;
 mod output;
 mod plan;
 mod report;

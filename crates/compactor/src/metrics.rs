@@ -72,6 +72,13 @@ pub(crate) static ORPHANS: LazyLock<IntCounter> = LazyLock::new(|| {
     )
 });
 
+pub(crate) static UNEXPLAINED: LazyLock<IntGauge> = LazyLock::new(|| {
+    registered(IntGauge::with_opts(opts!(
+        "bonghwa_compactor_unexplained_objects",
+        "Blocks in the store that the catalog does not list, and that are kept for lack of proof"
+    )))
+});
+
 pub(crate) static PLANNED: LazyLock<IntGauge> = LazyLock::new(|| {
     registered(IntGauge::with_opts(opts!(
         "bonghwa_compactor_planned_jobs",

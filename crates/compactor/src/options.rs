@@ -28,7 +28,7 @@ pub struct CompactorOptions {
     pub concurrency: usize,
     /// Replaced objects are deleted after this time. It must exceed the duration of any query.
     pub grace: Duration,
-    /// Objects that are not in the catalog are deleted at this age. It must exceed the duration of
+    /// Uploads that were never committed are deleted at this age. It must exceed the duration of
     /// any job.
     pub orphan_age: Duration,
     /// The time between searches for orphans. Each search lists the store.

@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use bonghwa_cluster::seam;
+use bonghwa_cluster::{seam, sync_object};
 use bonghwa_model::Signal;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
@@ -47,8 +47,11 @@ impl Storage {
             return Ok(());
         };
         let object = path.to_owned();
-        match seam::blocking(move || sync(root, &object)).await {
-            Some(synced) => synced,
+        match seam::blocking(move || sync_object(&root, &object)).await {
+            Some(synced) => synced.map_err(|source| CompactorError::Sync {
+                path: path.to_owned(),
+                source,
+            }),
             None => Err(CompactorError::Stopped {
                 path: path.to_owned(),
             }),
@@ -128,23 +131,4 @@ async fn on<T>(
         path: path.to_owned(),
         source,
     })
-}
-
-/// Syncs a file and every folder from it up to the store's root.
-fn sync(root: PathBuf, path: &str) -> Result<(), CompactorError> {
-    let file = root.join(path);
-    let mut at: Option<&std::path::Path> = Some(&file);
-    while let Some(here) = at {
-        std::fs::File::open(here)
-            .and_then(|f| f.sync_all())
-            .map_err(|source| CompactorError::Sync {
-                path: here.display().to_string(),
-                source,
-            })?;
-        if here == root {
-            break;
-        }
-        at = here.parent();
-    }
-    Ok(())
 }

@@ -21,6 +21,8 @@ use crate::partition::{Partition, Shared};
 
 /// How often the node retries after it failed to open or drop a partition.
 const TICK: Duration = Duration::from_secs(1);
+/// How long a start waits for the store's list of recent flushes.
+const LISTING: Duration = Duration::from_secs(5);
 
 pub(crate) struct Hosting {
     node_id: u64,
@@ -90,6 +92,7 @@ impl Hosting {
     /// Opens this node's partitions from the catalog. Those without other replicas are fully
     /// replayed when this returns.
     pub(crate) async fn open_all(self: &Arc<Self>) -> Result<(), IngesterError> {
+        let mut lone = Vec::new();
         for partition in self.missing() {
             let opened = self.open(&partition).await?;
             if partition.replicas.len() > 1 {
@@ -109,8 +112,38 @@ impl Hosting {
                     message,
                 });
             }
+            lone.push((opened, partition.watermark));
         }
+
+        let checks = lone
+            .iter()
+            .map(|(opened, watermark)| self.refuse_old_copy(opened, *watermark));
+        futures::future::try_join_all(checks).await?;
         Ok(())
+    }
+
+    /// Refuses a log that ends before a flush in the store. New records would get the positions of
+    /// that flush. The claim on the bucket does not show this if the copy is younger than the
+    /// claim.
+    async fn refuse_old_copy(
+        &self,
+        partition: &Partition,
+        watermark: u64,
+    ) -> Result<(), IngesterError> {
+        let name = &partition.name;
+        let last = partition.group.status().last_position;
+        let listing = self
+            .flusher
+            .store
+            .flush_beyond(partition.signal, name, watermark, last);
+        match seam::timeout(LISTING, listing).await {
+            Ok(Ok(Some(path))) => Err(IngesterError::OlderThanStore {
+                partition: name.clone(),
+                path,
+            }),
+            // A node must be able to start while the store is away.
+            Ok(Ok(None) | Err(_)) | Err(_) => Ok(()),
+        }
     }
 
     /// Closes all logs, and transfers their leadership to other nodes.
@@ -167,6 +200,7 @@ impl Hosting {
             name: name.clone(),
             members,
             bootstrap: true,
+            fixed_members: true,
             prompt_commits: false,
             vital: false,
         };

@@ -10,7 +10,7 @@ use bonghwa_cluster::{ClusterView, seam};
 use bonghwa_model::TenantId;
 use bonghwa_model::prometheus_names::may_be_called;
 use bonghwa_protocol::{EncodedBatch, IngesterClient, MetaClient, RpcError, RpcErrorKind, v1};
-use bonghwa_replog::Host;
+use bonghwa_replog::{Host, Member, Membership};
 use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
@@ -114,8 +114,15 @@ impl Ingester {
             leader: p.group.leader().unwrap_or(0),
             log_bytes: p.group.status().log_bytes,
             tenants: p.head.tenants(),
+            replicas: replicas(&p.group.membership()),
         };
         self.hosting.partitions().into_iter().map(status).collect()
+    }
+
+    /// Returns whether this node leads the partition, or its leader has brought it up to date.
+    pub fn has_caught_up(&self, partition: &str) -> bool {
+        let partition = self.hosting.partition(partition);
+        partition.is_some_and(|partition| partition.group.has_caught_up())
     }
 
     fn partition(&self, name: &str) -> Result<Arc<Partition>, RpcError> {
@@ -301,4 +308,18 @@ async fn flush_all(
         blocks.push(path);
     }
     Ok(blocks)
+}
+
+/// Returns the members of a log that this node leads.
+fn replicas(membership: &Membership) -> Vec<v1::Replica> {
+    let replica = |member: &Member| {
+        let progress = member.progress?;
+        Some(v1::Replica {
+            node: member.node,
+            votes: member.votes,
+            reached: progress.is_reached,
+            lag: progress.lag,
+        })
+    };
+    membership.members.iter().filter_map(replica).collect()
 }

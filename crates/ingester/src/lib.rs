@@ -49,6 +49,17 @@ pub enum IngesterError {
         /// A description of the unreadable entry.
         message: String,
     },
+    /// The object store has records that the partition's only log has not seen.
+    #[error(
+        "object_store: it holds {path}, which is newer than the log of partition {partition}: this data directory \
+         is an old copy; run `bonghwa meta restore --replace` with the same flags to catch up from the object store"
+    )]
+    OlderThanStore {
+        /// The partition's name.
+        partition: String,
+        /// The object's path in the store.
+        path: String,
+    },
     /// A partition's log failed permanently after it was opened.
     #[error(transparent)]
     Failed(std::sync::Arc<IngesterError>),

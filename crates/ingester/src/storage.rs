@@ -3,8 +3,10 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use bonghwa_cluster::seam;
+use bonghwa_cluster::{ObjectName, seam, sync_object};
+use bonghwa_model::Signal;
 use bytes::Bytes;
+use futures::TryStreamExt;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 
@@ -56,30 +58,32 @@ impl BlockStore {
             };
             let synced = seam::blocking({
                 let path = path.clone();
-                move || sync(root, &path)
+                move || sync_object(&root, &path)
             });
-            synced.await.ok_or_else(stopped)??;
+            let synced = synced.await.ok_or_else(stopped)?;
+            synced.map_err(|source| IngesterError::Sync { path, source })?;
         }
         Ok(())
     }
-}
 
-/// Syncs a file and its parent directories up to the store's root. The root was made durable when
-/// it was opened.
-fn sync(root: PathBuf, path: &str) -> Result<(), IngesterError> {
-    let file = root.join(path);
-    let mut at: Option<&std::path::Path> = Some(&file);
-    while let Some(here) = at {
-        std::fs::File::open(here)
-            .and_then(|f| f.sync_all())
-            .map_err(|source| IngesterError::Sync {
-                path: here.display().to_string(),
-                source,
-            })?;
-        if here == root {
-            break;
+    /// Returns an uploaded flush that starts at or after `watermark`, and ends after `position`.
+    pub(crate) async fn flush_beyond(
+        &self,
+        signal: Signal,
+        partition: &str,
+        watermark: u64,
+        position: u64,
+    ) -> object_store::Result<Option<String>> {
+        let folder = Path::from(format!("{signal}/l0/{partition}"));
+        let offset = Path::from(format!("{folder}/{watermark:020}"));
+        let mut objects = self.store.list_with_offset(Some(&folder), &offset);
+        while let Some(object) = objects.try_next().await? {
+            let path = object.location.to_string();
+            if matches!(ObjectName::parse(&path), Some(ObjectName::Flush { to, .. }) if to > position)
+            {
+                return Ok(Some(path));
+            }
         }
-        at = here.parent();
+        Ok(None)
     }
-    Ok(())
 }

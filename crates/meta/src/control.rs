@@ -93,6 +93,10 @@ pub(crate) async fn control(
             {
                 commands = placement::plan(&catalog, placement);
             }
+            // A lost member stays in the catalog, so that the ring and the alert show it.
+            let members = group.membership().members;
+            let is_member = |node: u64| members.iter().any(|member| member.node == node);
+            commands.retain(|kind| !matches!(kind, Kind::RemoveNode(lost) if is_member(lost.node)));
             for kind in commands {
                 if !execute(&group, kind).await {
                     break;
@@ -112,6 +116,8 @@ fn judge(catalog: &Catalog, liveness: &Liveness, options: ControlOptions) -> Vec
     let judge_one = |node: &v1::Node| {
         let (state, silence) = (node.effective_state(), liveness.silence(node.id));
         let to = match state {
+            // Another disk has taken its name. Its last heartbeat may be recent all the same.
+            _ if node.former_name().is_some() => return None,
             NodeState::Active if silence >= options.unreachable_after => NodeState::Unreachable,
             NodeState::Lost if silence < options.unreachable_after && node.drain => {
                 NodeState::Draining

@@ -14,7 +14,7 @@ pub enum MetaError {
     Version(u8),
     /// The stored state is damaged.
     #[error(
-        "meta's stored state is damaged: {0}; restore it from another meta node or with `bonghwa meta rebuild`"
+        "meta's stored state is damaged: {0}; restore it from another meta node or with `bonghwa meta restore`"
     )]
     Damaged(String),
     /// The log holds a command that only a newer release knows.

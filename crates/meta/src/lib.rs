@@ -9,8 +9,10 @@
 //! The leader also acts by itself: `control` tracks node heartbeats, and `placement` decides which
 //! partitions should exist.
 //!
-//! [`rebuild()`] recreates the catalog from blocks, which describe themselves.
+//! `members` changes meta's own group. `bucket` claims the object store, backs the state up into
+//! it, and restores it from there. [`rebuild()`] recreates the list of blocks from their footers.
 
+mod bucket;
 mod compaction;
 mod control;
 mod deletes;
@@ -19,6 +21,7 @@ mod feed;
 mod flush;
 mod leases;
 mod machine;
+mod members;
 mod meta;
 mod names;
 mod nodes;
@@ -30,12 +33,18 @@ mod reject;
 mod replaced;
 mod replicas;
 mod restore;
+mod restored;
 mod state;
 mod stored;
 mod tenants;
 
+pub use bucket::{
+    Bucket, BucketError, Fence, Keeper, KeeperOptions, Mirror, Recovered, Recovery, Source,
+    Takeover,
+};
 pub use control::ControlOptions;
 pub use error::MetaError;
+pub use members::belongs_in_group;
 pub use meta::{GROUP, Meta, MetaOptions};
 pub use names::PartitionName;
 pub use placement::PlacementOptions;

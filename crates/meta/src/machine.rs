@@ -80,6 +80,13 @@ impl Machine {
         self.positions.subscribe()
     }
 
+    /// Returns a copy of the state.
+    pub(crate) fn state(&self) -> Result<State, MetaError> {
+        let inner = self.inner.lock();
+        inner.check()?;
+        Ok(inner.state.clone())
+    }
+
     /// Fails if the state has diverged from the other nodes.
     pub(crate) fn check(&self) -> Result<(), MetaError> {
         self.inner.lock().check()
@@ -116,6 +123,8 @@ impl StateMachine for Machine {
             // Publish the change under the lock, so that a restore cannot run between applying and
             // publishing it.
             self.feed.push(inner.state.catalog().clone(), change);
+        } else if applied.result.version != self.feed.version() {
+            self.feed.replace(inner.state.catalog().clone());
         }
         applied.result.encode_to_vec().into()
     }

@@ -6,16 +6,17 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bonghwa_cluster::{Catalog, seam};
+use bonghwa_protocol::v1::command::Kind;
 use bonghwa_protocol::{MetaClient, RpcError, RpcErrorKind, v1};
-use bonghwa_replog::{Group, GroupOptions, GroupStatus, Host, NodeId};
+use bonghwa_replog::{Group, GroupOptions, GroupStatus, Host, Member, NodeId};
 use futures::stream::BoxStream;
 use parking_lot::Mutex;
 use prost::Message;
 
-use crate::MetaError;
 use crate::control::{ControlOptions, Liveness, control};
 use crate::feed::HistoryLimits;
 use crate::machine::{Machine, entry};
+use crate::{MetaError, State, members};
 
 /// The name of meta's group, and of its column family.
 pub const GROUP: &str = "meta";
@@ -23,8 +24,8 @@ pub const GROUP: &str = "meta";
 /// How a meta node is run.
 #[derive(Clone, Debug)]
 pub struct MetaOptions {
-    /// The HOST:PORT of every meta node, including this one. The list must be the same on all
-    /// nodes.
+    /// The HOST:PORT of the nodes that found the group, including this one. A node that joins a
+    /// group, or has its log already, needs to name only itself.
     pub members: BTreeMap<NodeId, String>,
     /// Initialize the group if it does not exist yet.
     pub bootstrap: bool,
@@ -59,7 +60,6 @@ pub struct Meta {
     group: Arc<Group>,
     machine: Arc<Machine>,
     liveness: Arc<Liveness>,
-    members: BTreeMap<NodeId, String>,
     tasks: Mutex<Vec<seam::Task>>,
 }
 
@@ -72,10 +72,10 @@ impl Meta {
             bytes: options.history_bytes,
         };
         let machine = Machine::new(limits);
-        let members = options.members;
         let group = GroupOptions {
             name: GROUP.into(),
-            members: members.clone(),
+            members: options.members,
+            fixed_members: false,
             bootstrap: options.bootstrap,
             prompt_commits: true,
             vital: true,
@@ -88,6 +88,7 @@ impl Meta {
                 machine.clone(),
                 options.trim_every.max(1),
             )),
+            seam::spawn(members::keep(group.clone(), machine.clone())),
             seam::spawn(control(
                 group.clone(),
                 machine.clone(),
@@ -99,15 +100,20 @@ impl Meta {
             group,
             machine,
             liveness,
-            members,
             tasks: Mutex::new(tasks),
         }))
     }
 
-    /// Waits until this node has applied all that was committed before it started,
-    /// and a leader is known.
+    /// Waits until this node leads or a leader has reached it, and it has applied all that was
+    /// committed before it started.
     pub async fn wait_ready(&self) -> Result<(), MetaError> {
+        self.group.wait_caught_up().await?;
         Ok(self.group.wait_replayed().await?)
+    }
+
+    /// Returns whether this node leads, or a leader has brought it up to date since it started.
+    pub fn has_caught_up(&self) -> bool {
+        self.group.has_caught_up()
     }
 
     /// Waits until a meta node leads.
@@ -125,29 +131,83 @@ impl Meta {
         self.machine.feed().catalog()
     }
 
-    /// Returns the leader's address from this node's configuration.
+    /// Returns the members of meta's group, as far as this node knows.
+    pub fn members(&self) -> Vec<Member> {
+        self.group.membership().members
+    }
+
+    /// Replaces the empty state of a new group of one.
+    pub async fn restore(&self, state: &State) -> Result<v1::CommandResult, RpcError> {
+        let restore = v1::RestoreState {
+            state: state.encode(),
+        };
+        let kind = Some(Kind::RestoreState(restore));
+        let result = self.execute(v1::Command { kind }).await?;
+        // The entry may be too large for a message. Later members get a snapshot instead.
+        self.group
+            .trim(self.group.applied())
+            .await
+            .map_err(MetaError::from)?;
+        Ok(result)
+    }
+
+    pub(crate) fn state(&self) -> Result<State, RpcError> {
+        Ok(self.machine.state()?)
+    }
+
+    /// Confirms with a quorum that this node leads, and has applied every commit.
+    pub(crate) async fn confirm_leader(&self) -> Result<(), RpcError> {
+        self.group
+            .confirm_leader()
+            .await
+            .map_err(|error| self.failure(error))
+    }
+
+    /// Converts an error of the log. The log knows only the addresses with which members joined.
+    fn failure(&self, error: bonghwa_replog::Error) -> RpcError {
+        let mut error = RpcError::from(MetaError::from(error));
+        if let RpcErrorKind::NotLeader {
+            leader: Some(address),
+        } = &mut error.kind
+            && let Some(current) = self.leader_address()
+        {
+            *address = current;
+        }
+        error
+    }
+
     fn leader_address(&self) -> Option<String> {
-        self.members.get(&self.group.leader()?).cloned()
+        let leader = self.group.leader()?;
+        let registered = self.catalog().node(leader).map(|node| node.address.clone());
+        let member = || {
+            self.members()
+                .into_iter()
+                .find(|member| member.node == leader)
+        };
+        registered.or_else(|| Some(member()?.address))
     }
 
     /// Names a node that keeps the cluster from using a feature level. A command of that level must
     /// not enter the log, because an older meta node applies nothing after a command that it does
     /// not know.
-    fn node_below(&self, level: u32) -> Option<String> {
+    pub(crate) fn node_below(&self, command: &v1::Command) -> Option<String> {
+        let level = command.feature_level();
         let catalog = self.catalog();
         if level <= catalog.feature_level() {
             return None;
         }
-        let older = catalog
-            .nodes()
-            .find(|node| node.feature_level() < level)
-            .map(|node| &node.name);
-        let unknown = self
-            .members
-            .iter()
-            .find(|(id, _)| catalog.node(**id).is_none())
-            .map(|(_, address)| address);
-        older.or(unknown).cloned()
+        // A lost disk can never be upgraded, so it must not block its own replacement.
+        let is_replaced = |node: &v1::Node| {
+            let replaces =
+                matches!(&command.kind, Some(Kind::TakeName(take)) if take.name == node.name);
+            replaces || node.former_name().is_some()
+        };
+        let mut nodes = catalog.nodes().filter(|node| !is_replaced(node));
+        let older = nodes.find(|node| node.feature_level() < level);
+        let mut members = self.members().into_iter();
+        let unknown = members.find(|member| catalog.node(member.node).is_none());
+        let older = older.map(|node| node.name.clone());
+        older.or(unknown.map(|member| member.address))
     }
 
     /// Returns the group's status.
@@ -180,10 +240,13 @@ impl MetaClient for Meta {
             ));
         }
         self.machine.check()?;
-        if let Some(node) = self.node_below(command.feature_level()) {
-            let message = format!(
-                "node {node} runs an older release, which cannot read alerts, rules and LogQL deletes: upgrade it"
-            );
+        if let Some(node) = self.node_below(&command) {
+            let lacks = match command.kind {
+                Some(Kind::TakeName(_)) => "replace a lost disk",
+                _ => "read alerts, rules and LogQL deletes",
+            };
+            let message =
+                format!("node {node} runs an older release, which cannot {lacks}: upgrade it");
             let outcome = Some(v1::command_result::Outcome::Rejection(
                 crate::reject::invalid(message),
             ));
@@ -196,7 +259,7 @@ impl MetaClient for Meta {
             .group
             .append(entry(command))
             .await
-            .map_err(MetaError::from)?;
+            .map_err(|error| self.failure(error))?;
         v1::CommandResult::decode(appended.response).map_err(|error| {
             RpcError::internal(format!("meta's own answer cannot be read: {error}"))
         })
@@ -218,15 +281,25 @@ impl MetaClient for Meta {
         let catalog = self.machine.feed().catalog();
         let known = catalog
             .node(node)
-            .is_some_and(|n| n.incarnation == incarnation);
+            .is_some_and(|n| n.incarnation == incarnation && n.former_name().is_none());
         if known {
             self.liveness.hear(node);
         }
         // A stale leader would confirm outdated catalog copies as current.
-        self.group.confirm_leader().await.map_err(MetaError::from)?;
+        self.confirm_leader().await?;
+
+        let replica = |member: Member| v1::Replica {
+            node: member.node,
+            votes: member.votes,
+            reached: member.progress.is_some_and(|progress| progress.is_reached),
+            lag: member.progress.map_or(0, |progress| progress.lag),
+        };
         Ok(v1::HeartbeatResponse {
             known,
             version: self.machine.feed().version(),
+            leader: self.group.node(),
+            members: self.members().into_iter().map(replica).collect(),
+            time: seam::unix_nanos(),
         })
     }
 

@@ -68,6 +68,42 @@ impl State {
         Ok(Done::node(node, changed))
     }
 
+    pub(crate) fn take_name(&mut self, command: &v1::TakeName) -> Verdict {
+        let v1::TakeName { node, name } = command;
+        let mut nodes = Vec::new();
+        if let Some(holder) = self
+            .catalog
+            .node_named(name)
+            .filter(|holder| holder.id != *node)
+        {
+            nodes.push(v1::Node {
+                name: holder.retired_name(),
+                state: NodeState::Lost.into(),
+                ..(**holder).clone()
+            });
+        }
+        // A disk may come back after another has stood in for it. Its logs may still be needed.
+        if let Some(returned) = self
+            .catalog
+            .node(*node)
+            .filter(|known| known.former_name() == Some(name))
+        {
+            nodes.push(v1::Node {
+                name: name.clone(),
+                ..(**returned).clone()
+            });
+        }
+
+        let change = (!nodes.is_empty()).then(|| v1::Change {
+            nodes,
+            ..Default::default()
+        });
+        Ok(Done {
+            change,
+            outcome: None,
+        })
+    }
+
     pub(crate) fn set_node_state(&mut self, command: &v1::SetNodeState) -> Verdict {
         let state = command.state();
         if state == NodeState::Unspecified {
@@ -163,7 +199,7 @@ fn check_incarnation(
     } else {
         format!(
             "node {name} has started from another disk since this data directory was last used: it is a copy, or \
-             an old one; use the newest, or an empty directory with another --node-name"
+             an old one; use the newest, or an empty directory"
         )
     }))
 }

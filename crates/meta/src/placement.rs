@@ -21,7 +21,7 @@ pub struct PlacementOptions {
     pub partitions_per_signal: usize,
 }
 
-/// For each node, the number of its replicas of writable partitions.
+/// Returns the commands that bring the partitions closer to what the options ask for.
 pub(crate) fn plan(catalog: &Catalog, options: PlacementOptions) -> Vec<Kind> {
     let place = Place::new(catalog, options);
     let mut commands = Vec::new();
@@ -69,13 +69,16 @@ impl<'a> Place<'a> {
         }
     }
 
-    /// Returns whether no replica of the partition is on a departing node.
+    /// Returns whether the partition has enough replicas, and none is on a departing node.
     fn stays(&self, partition: &v1::Partition) -> bool {
         let stays = |id: &u64| {
             let state = self.catalog.node(*id).map(|n| n.effective_state());
             matches!(state, Some(NodeState::Active | NodeState::Unreachable))
         };
-        partition.replicas.iter().all(stays)
+        // A single node that grows into a cluster has partitions with one replica.
+        let factor = self.options.replication_factor;
+        let can_have_more = partition.replicas.len() < factor && self.healthy.len() >= factor;
+        partition.replicas.iter().all(stays) && !can_have_more
     }
 
     fn create(&self, signal: Signal, commands: &mut Vec<Kind>) {

@@ -1,5 +1,4 @@
-//! Rebuilds the catalog from its blocks. `bonghwa meta rebuild` uses this when meta's disks are
-//! lost.
+//! Rebuilds the list of blocks from their footers, when meta's disks are lost.
 //!
 //! Every block names a range of its partition's log and holds all records in that range. The store
 //! may also hold orphans: a node crashed between upload and commit, and the next leader flushed the
@@ -19,7 +18,7 @@ use crate::replaced::{self, Chosen};
 /// The result of [`rebuild`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Rebuilt {
-    /// The command to run on a new meta. Its partitions are sealed and have no replicas, because
+    /// The blocks and their partitions. The partitions are sealed and have no replicas, because
     /// only the ingesters know which logs are left.
     pub catalog: v1::RestoreCatalog,
     /// The blocks that are not part of the rebuilt catalog.

@@ -1,4 +1,4 @@
-//! The command that brings back a catalog that was rebuilt from its blocks.
+//! The commands that bring back a lost catalog.
 
 use std::collections::BTreeSet;
 
@@ -9,6 +9,16 @@ use crate::reject::{Done, Verdict, conflict, invalid};
 use crate::state::State;
 
 impl State {
+    /// Returns the state that replaces this one. Only an empty state can be replaced.
+    pub(crate) fn restore_state(&self, command: &v1::RestoreState) -> Result<State, v1::Rejection> {
+        if self.catalog.version() > 0 {
+            return Err(conflict(
+                "the catalog is in use: restore only into a new meta",
+            ));
+        }
+        State::decode(command.state.clone()).map_err(|error| invalid(error.to_string()))
+    }
+
     pub(crate) fn restore_catalog(&mut self, command: &v1::RestoreCatalog) -> Verdict {
         let count = self.catalog.block_count();
         if count > 0 {

@@ -51,7 +51,7 @@ impl State {
     }
 
     /// Applies one command. A rejected command changes nothing. An accepted one creates the next
-    /// version if it changes anything.
+    /// version if it changes anything. Only `RestoreState` jumps to a version of its own.
     pub fn apply(&mut self, command: &v1::Command) -> Applied {
         let verdict = match &command.kind {
             Some(Kind::RegisterNode(c)) => self.register_node(c),
@@ -73,6 +73,11 @@ impl State {
             Some(Kind::SetTenantLimits(c)) => self.set_tenant_limits(c),
             Some(Kind::ElectReplica(c)) => self.elect_replica(c),
             Some(Kind::WriteRecords(c)) => self.write_records(c),
+            Some(Kind::TakeName(c)) => self.take_name(c),
+            Some(Kind::RestoreState(c)) => self.restore_state(c).map(|restored| {
+                *self = restored;
+                Done::default()
+            }),
             None => Err(invalid("kind is missing: name a command")),
         };
         self.conclude(verdict)

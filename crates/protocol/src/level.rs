@@ -5,6 +5,7 @@
 //! |---|---|
 //! | 0 | release dbd358c |
 //! | 1 | `WriteRecords`, and version 3 of meta's snapshots; variants in the plans that queriers share; LogQL deletes |
+//! | 2 | `TakeName`, and changes of meta's members |
 //!
 //! A node registers its level as one more entry of its `roles`. A field of its own would not work:
 //! a meta node of level 0 drops fields that it does not know, and its catalog would then differ
@@ -13,13 +14,15 @@
 use crate::v1;
 
 /// The highest feature level that this build supports.
-pub const OWN: u32 = RECORDS;
+pub const OWN: u32 = MEMBERSHIP;
 /// The feature level that adds records in meta.
 pub const RECORDS: u32 = 1;
 /// The feature level from which queriers support variant columns.
 pub const VARIANTS: u32 = 1;
 /// The feature level from which nodes evaluate deletes that are written in LogQL.
 pub const LOGQL_DELETES: u32 = 1;
+/// The feature level from which a new disk can replace a lost one, and meta's members can change.
+pub const MEMBERSHIP: u32 = 2;
 
 const PREFIX: &str = "level-";
 
@@ -51,6 +54,7 @@ impl v1::Command {
     pub fn feature_level(&self) -> u32 {
         match &self.kind {
             Some(v1::command::Kind::WriteRecords(_)) => RECORDS,
+            Some(v1::command::Kind::TakeName(_)) => MEMBERSHIP,
             Some(v1::command::Kind::CreateDelete(v1::CreateDelete {
                 delete: Some(delete),
             })) => delete.feature_level(),

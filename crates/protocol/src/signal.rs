@@ -55,6 +55,16 @@ impl v1::Node {
     pub fn has_role(&self, role: &str) -> bool {
         self.roles.iter().any(|r| r == role)
     }
+
+    /// Returns the name that this node gets when another disk takes its name.
+    pub fn retired_name(&self) -> String {
+        format!("{}~{:x}", self.name, self.id)
+    }
+
+    /// Returns the name that this node had, if another disk has taken it.
+    pub fn former_name(&self) -> Option<&str> {
+        self.name.strip_suffix(&format!("~{:x}", self.id))
+    }
 }
 
 impl v1::Partition {

@@ -66,6 +66,7 @@ async fn main() {
             name: format!("logs-{i}"),
             members: members.clone(),
             bootstrap: true,
+            fixed_members: true,
             prompt_commits: false,
             vital: false,
         };

@@ -37,6 +37,14 @@ pub enum Error {
         /// The name of the Raft group.
         group: String,
     },
+    /// The members were not changed, or only by the first of two steps.
+    #[error("group {group}: its members were not changed: {message}")]
+    MembersUnchanged {
+        /// The name of the Raft group.
+        group: String,
+        /// Why openraft refused the change.
+        message: String,
+    },
     /// The group or the store is shut down on this node.
     #[error("group {group}: it is shut down on this node")]
     ShutDown {
@@ -138,6 +146,7 @@ impl Error {
             Self::NotLeader { .. }
             | Self::Timeout { .. }
             | Self::Uncertain { .. }
+            | Self::MembersUnchanged { .. }
             | Self::DiskFull { .. }
             | Self::ShutDown { .. }
             | Self::UnknownGroup { .. } => true,

@@ -10,16 +10,21 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardToLeader, InitializeError, RaftError};
 use openraft::metrics::WaitError;
 use openraft::{RaftMetrics, ServerState};
-use tokio::sync::Semaphore;
+use parking_lot::Mutex;
+use tokio::sync::{Semaphore, watch};
 
 use crate::group_log::GroupLog;
 use crate::host::Registry;
 use crate::log_storage;
 use crate::machine::{Applier, Machine};
 use crate::raft_types::{Content, Fatal, Node, TypeConfig};
+use crate::snapshot_pieces::IncomingSnapshot;
 use crate::{Error, HostOptions, NodeId, Payload, Store};
 
 mod leadership;
+mod members;
+
+pub use members::{Member, Membership, Progress};
 
 pub(crate) type Raft = openraft::Raft<TypeConfig, Machine>;
 type Metrics = RaftMetrics<TypeConfig>;
@@ -81,6 +86,9 @@ pub struct Group {
     append_timeout: Duration,
     leader_wait: Duration,
     trimming: tokio::sync::Mutex<()>,
+    /// Set once a leader has reached this node, and found all committed entries here.
+    caught_up: watch::Sender<bool>,
+    pub(crate) incoming_snapshot: Mutex<IncomingSnapshot>,
 }
 
 impl Group {
@@ -133,6 +141,8 @@ impl Group {
             append_timeout: options.append_timeout,
             leader_wait: options.election_max,
             trimming: tokio::sync::Mutex::default(),
+            caught_up: watch::Sender::new(false),
+            incoming_snapshot: Mutex::default(),
         }
     }
 
@@ -349,7 +359,11 @@ impl Group {
         } else if bootstrap && self.last_at_open.is_none() {
             self.found_in_the_founders_stead(members.clone());
         }
-        if members.len() == 1 && (found || self.last_at_open.is_some()) {
+
+        let voters = self.raft.with_raft_state(|state| {
+            Vec::from_iter(state.membership_state.effective().voter_ids())
+        });
+        if voters.await.map_err(|e| self.fatal(e))? == [self.node] {
             self.raft
                 .trigger()
                 .elect(false)

@@ -76,6 +76,16 @@ impl Host {
         self.groups.0.lock().get(name).cloned()
     }
 
+    /// Returns whether the group's log on this node has ever had an entry. It must not be open.
+    pub fn has_entries(&self, name: &str) -> Result<bool, Error> {
+        if !self.store.group_names()?.iter().any(|known| known == name) {
+            return Ok(false);
+        }
+        let (purged, last) = self.store.open_log(name, false)?.ends();
+        self.store.close_log(name);
+        Ok(purged.or(last).is_some())
+    }
+
     /// Returns all open groups, sorted by name.
     pub fn groups(&self) -> Vec<Arc<Group>> {
         let mut groups: Vec<_> = self.groups.0.lock().values().cloned().collect();
@@ -96,8 +106,7 @@ impl Host {
         self.vital
             .lock()
             .extend(options.vital.then(|| options.name.clone()));
-        let alone = options.members.len() == 1;
-        let log = self.store.open_log(&options.name, !alone)?;
+        let log = self.store.open_log(&options.name, !options.stays_alone())?;
         match self.start(&options, log, state_machine).await {
             Ok(group) => {
                 self.groups.0.lock().insert(options.name, group.clone());
@@ -149,6 +158,13 @@ impl Host {
             message: e.to_string(),
         };
         let raft = group.raft();
+        let install = async |body: Bytes| {
+            let request = rpc::SnapshotRequest::decode(body).map_err(unreadable)?;
+            let answer = raft
+                .install_full_snapshot(request.vote, request.snapshot)
+                .await;
+            Ok::<_, Error>(answer.map_err(|e| group.fatal(e))?.encode())
+        };
         Ok(match kind {
             RpcKind::Append => {
                 let (bytes, request) = (
@@ -173,8 +189,16 @@ impl Host {
                         group: group.name().to_owned(),
                     });
                 }
+                let last = request.entries.last().map(|entry| entry.log_id);
+                let has_all_commits = last.or(request.prev_log_id) >= request.leader_commit;
+                let has_commits = request.leader_commit.is_some();
+
                 let answer = raft.append_entries(request).await;
-                answer.map_err(|e| group.fatal(e.unwrap_fatal()))?.encode()
+                let answer = answer.map_err(|e| group.fatal(e.unwrap_fatal()))?;
+                if answer == rpc::AppendResponse::Success && has_commits && has_all_commits {
+                    group.note_caught_up();
+                }
+                answer.encode()
             }
             RpcKind::Vote => {
                 let request = rpc::VoteRequest::decode(body).map_err(unreadable)?;
@@ -186,12 +210,14 @@ impl Host {
                 let answer = raft.pre_vote(request).await;
                 answer.map_err(|e| group.fatal(e.unwrap_fatal()))?.encode()
             }
-            RpcKind::Snapshot => {
-                let request = rpc::SnapshotRequest::decode(body).map_err(unreadable)?;
-                let answer = raft
-                    .install_full_snapshot(request.vote, request.snapshot)
-                    .await;
-                answer.map_err(|e| group.fatal(e))?.encode()
+            RpcKind::Snapshot => install(body).await?,
+            RpcKind::SnapshotPiece => {
+                let piece = rpc::SnapshotPiece::decode(body).map_err(unreadable)?;
+                let whole = group.incoming_snapshot.lock().add(piece);
+                match whole.map_err(unreadable)? {
+                    Some(request) => install(request).await?,
+                    None => Bytes::new(),
+                }
             }
             RpcKind::TransferLeader => {
                 let request = rpc::TransferRequest::decode(body).map_err(unreadable)?;
@@ -207,7 +233,7 @@ impl Host {
         log: Arc<GroupLog>,
         state_machine: Arc<dyn StateMachine>,
     ) -> Result<Arc<Group>, Error> {
-        let config = raft_config(&options.name, &self.options, options.members.len() == 1)?;
+        let config = raft_config(&options.name, &self.options, options.stays_alone())?;
         let network = Network {
             node: self.node,
             group: log.name.clone(),

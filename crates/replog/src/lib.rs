@@ -13,8 +13,7 @@
 //! StateMachine::apply (later entries)`.
 //!
 //! By design, the crate opens no sockets (a [`Transport`] carries opaque bytes) and does not
-//! interpret payloads. It supports neither membership changes (partitions never move) nor sending
-//! snapshots in chunks.
+//! interpret payloads.
 
 mod codec;
 mod disk;
@@ -36,6 +35,7 @@ mod request;
 mod rpc;
 mod runtime;
 mod segments;
+mod snapshot_pieces;
 mod space;
 mod state_machine;
 mod states;
@@ -48,7 +48,7 @@ mod transport;
 mod storage_suite;
 
 pub use error::Error;
-pub use group::{Appended, Group, GroupStatus};
+pub use group::{Appended, Group, GroupStatus, Member, Membership, Progress};
 pub use host::Host;
 pub use local::{LocalNetwork, LocalTransport};
 pub use memory_disk::MemoryDisk;

@@ -22,8 +22,11 @@ use crate::rpc::{
     AppendRequest, AppendResponse, Message, SnapshotRequest, SnapshotResponse, TransferRequest,
     TransferResponse, VoteRequest, VoteResponse,
 };
-use crate::transport::{RpcKind, Transport};
-use crate::{HostOptions, NodeId};
+use crate::transport::{RpcKind, Transport, TransportError};
+use crate::{HostOptions, NodeId, snapshot_pieces};
+
+/// A larger message would break the connection to an older release, for all groups.
+const LARGEST_WHOLE_SNAPSHOT: usize = 60 << 20;
 
 /// Makes connections for one group.
 pub(crate) struct Network {
@@ -82,7 +85,7 @@ impl Peer {
                 action: match kind {
                     RpcKind::Append => RPCTypes::AppendEntries,
                     RpcKind::Vote | RpcKind::PreVote => RPCTypes::Vote,
-                    RpcKind::Snapshot => RPCTypes::InstallSnapshot,
+                    RpcKind::Snapshot | RpcKind::SnapshotPiece => RPCTypes::InstallSnapshot,
                     RpcKind::TransferLeader => RPCTypes::TransferLeader,
                 },
                 id: self.node,
@@ -90,6 +93,39 @@ impl Peer {
                 timeout: limit,
             })),
         }
+    }
+
+    /// Sends an encoded [`SnapshotRequest`]. Pieces let the messages of other groups pass between
+    /// them, and fit the transport's size limit.
+    async fn send_snapshot(&self, request: Bytes) -> Answer<SnapshotResponse> {
+        let limit = self.options.snapshot_timeout;
+        let mut pieces = snapshot_pieces::cut(&request, self.options.max_message_bytes);
+        let Some(last) = pieces.pop().filter(|last| last.offset > 0) else {
+            return self.call(RpcKind::Snapshot, request, limit).await;
+        };
+
+        for piece in pieces {
+            let sent = self.transport.call(
+                self.target,
+                &self.addr,
+                &self.group,
+                RpcKind::SnapshotPiece,
+                piece.encode(),
+            );
+            match seam::timeout(self.options.rpc_timeout, sent).await {
+                Ok(Ok(_)) => {}
+                // Releases before 0.2.0 take a snapshot only whole.
+                Ok(Err(TransportError::Refused { .. }))
+                    if piece.offset == 0 && request.len() <= LARGEST_WHOLE_SNAPSHOT =>
+                {
+                    return self.call(RpcKind::Snapshot, request, limit).await;
+                }
+                Ok(Err(error)) => return Err(RPCError::Unreachable(Unreachable::new(&error))),
+                Err(elapsed) => return Err(RPCError::Unreachable(Unreachable::new(&elapsed))),
+            }
+        }
+        self.call(RpcKind::SnapshotPiece, last.encode(), limit)
+            .await
     }
 }
 
@@ -145,7 +181,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         let body = SnapshotRequest { vote, snapshot }.encode();
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
-            answer = self.call(RpcKind::Snapshot, body, self.options.snapshot_timeout) => Ok(answer?),
+            answer = self.send_snapshot(body) => Ok(answer?),
         }
     }
 

@@ -55,11 +55,11 @@ pub struct HostOptions {
     pub append_timeout: Duration,
     /// The timeout for sending entries to a follower, including its sync and its response.
     pub rpc_timeout: Duration,
-    /// The timeout for sending a snapshot to a follower.
+    /// The timeout for the last message of a snapshot, which the follower then stores.
     pub snapshot_timeout: Duration,
     /// The maximum bytes of appends in flight per group. Further appends wait.
     pub max_inflight_bytes: usize,
-    /// The size limit for the entries in one message to a follower, in bytes.
+    /// The size limit for the entries or the piece of a snapshot in one message, in bytes.
     pub max_message_bytes: usize,
 }
 
@@ -107,9 +107,11 @@ impl HostOptions {
 pub struct GroupOptions {
     /// The group's name, the same on all its nodes.
     pub name: String,
-    /// The ids and addresses of the group's nodes. The set of nodes is fixed when the group is
-    /// created. Addresses may change with a restart.
+    /// The ids and addresses of the nodes that found the group. Addresses may change with a
+    /// restart.
     pub members: BTreeMap<NodeId, String>,
+    /// Whether the group keeps these members for ever. A sole member then saves memory and CPU.
+    pub fixed_members: bool,
     /// Initialize the group if it does not exist. All members may set this if their member lists
     /// agree. The member with the lowest id initializes the group, and the others wait for it.
     /// Otherwise they would all start elections at once and block each other for seconds.
@@ -123,6 +125,11 @@ pub struct GroupOptions {
 }
 
 impl GroupOptions {
+    /// Returns whether the group will never have a second member.
+    pub(crate) fn stays_alone(&self) -> bool {
+        self.fixed_members && self.members.len() == 1
+    }
+
     pub(crate) fn check(&self, node: NodeId) -> Result<(), Error> {
         if self.name.is_empty() || self.name == "default" || self.name.contains('\0') {
             return Err(Error::InvalidOption {

@@ -26,6 +26,17 @@ pub(crate) struct SnapshotRequest {
     pub snapshot: RaftSnapshot,
 }
 
+/// A part of an encoded [`SnapshotRequest`].
+#[derive(Debug, PartialEq)]
+pub(crate) struct SnapshotPiece {
+    /// The same for all pieces of one attempt.
+    pub transfer: u64,
+    pub offset: u64,
+    /// The size of the whole request.
+    pub total: u64,
+    pub bytes: Bytes,
+}
+
 /// A message of this crate's protocol.
 pub(crate) trait Message: Sized {
     fn put(&self, out: &mut Vec<u8>);
@@ -163,6 +174,24 @@ impl Message for SnapshotRequest {
         let vote = reader.vote()?;
         let snapshot = stored_snapshot::decode(reader.rest())?;
         Ok(Self { vote, snapshot })
+    }
+}
+
+impl Message for SnapshotPiece {
+    fn put(&self, out: &mut Vec<u8>) {
+        out.put_u64_le(self.transfer);
+        out.put_u64_le(self.offset);
+        out.put_u64_le(self.total);
+        out.put_slice(&self.bytes);
+    }
+
+    fn get(mut reader: Reader) -> Result<Self, Malformed> {
+        Ok(Self {
+            transfer: reader.u64()?,
+            offset: reader.u64()?,
+            total: reader.u64()?,
+            bytes: reader.rest(),
+        })
     }
 }
 

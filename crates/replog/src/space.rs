@@ -81,6 +81,11 @@ impl Space {
         Ok(Arc::new(space))
     }
 
+    /// Returns the free bytes of the disk.
+    pub fn free(&self) -> u64 {
+        free(&self.file)
+    }
+
     fn reserve(&self) -> u64 {
         MAX_RESERVE.min(self.total / 4)
     }

@@ -153,6 +153,12 @@ impl Store {
         self.forget_state(name)
     }
 
+    /// Returns the free bytes of the disk, or `None` if its size is unknown.
+    pub fn free_bytes(&self) -> Option<u64> {
+        let space = self.space.as_ref().filter(|space| space.total > 0)?;
+        Some(space.free())
+    }
+
     /// Returns statistics about the writes since the store was opened.
     pub fn stats(&self) -> StoreStats {
         let progress = &self.core.progress;

@@ -20,6 +20,8 @@ pub enum RpcKind {
     Snapshot = 4,
     /// Asks the node to become the leader.
     TransferLeader = 5,
+    /// Sends a piece of a large [`RpcKind::Snapshot`] message.
+    SnapshotPiece = 6,
 }
 
 impl RpcKind {
@@ -36,6 +38,7 @@ impl RpcKind {
             Self::PreVote,
             Self::Snapshot,
             Self::TransferLeader,
+            Self::SnapshotPiece,
         ]
         .into_iter()
         .find(|kind| kind.as_u8() == number)

@@ -264,7 +264,7 @@ impl Transport for LogWire {
     ) -> Result<Bytes, TransportError> {
         let group = group.to_owned();
         let serve = move |servers: Arc<Servers>| async move {
-            match servers.host() {
+            match servers.host().filter(|host| host.node() == target) {
                 Some(host) => host.handle_rpc(&group, kind, body).await,
                 None => Err(Error::UnknownGroup { group }),
             }

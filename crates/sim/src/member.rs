@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use bonghwa_cluster::{ClusterView, node_id};
+use bonghwa_cluster::ClusterView;
 use bonghwa_protocol::v1::command::Kind;
 use bonghwa_protocol::v1::command_result::Outcome;
-use bonghwa_protocol::{MetaClient, v1};
+use bonghwa_protocol::{MetaClient, level, v1};
 use bonghwa_seam as seam;
 use parking_lot::Mutex;
 
@@ -24,6 +24,7 @@ pub type Incarnations = Arc<Mutex<Vec<u64>>>;
 /// The identity with which a node's process registers with meta.
 #[derive(Clone)]
 pub struct Member {
+    id: u64,
     name: String,
     zone: String,
     role: Role,
@@ -34,7 +35,7 @@ pub struct Member {
 impl Member {
     /// Creates the identity of a starting process. A node with state gets a new incarnation, which
     /// is added to `disk`.
-    pub fn start(name: &str, zone: &str, role: Role, disk: Incarnations) -> Self {
+    pub fn start(id: u64, name: &str, zone: &str, role: Role, disk: Incarnations) -> Self {
         let incarnation = if role == Role::Front {
             0
         } else {
@@ -44,6 +45,7 @@ impl Member {
             disk.lock().insert(0, incarnation);
         }
         Member {
+            id,
             name: name.to_owned(),
             zone: zone.to_owned(),
             role,
@@ -54,7 +56,26 @@ impl Member {
 
     /// Returns the node's id.
     pub fn id(&self) -> u64 {
-        node_id(&self.name)
+        self.id
+    }
+
+    /// Takes the node's name from the disk that had it before.
+    pub async fn take_name(&self, meta: &dyn MetaClient, view: &ClusterView) -> Result<()> {
+        if view
+            .current()
+            .node_named(&self.name)
+            .is_none_or(|holder| holder.id == self.id)
+        {
+            return Ok(());
+        }
+        let take = v1::TakeName {
+            node: self.id,
+            name: self.name.clone(),
+        };
+        match execute(meta, Kind::TakeName(take)).await?.outcome {
+            Some(Outcome::Rejection(rejection)) => bail!("{}", rejection.message),
+            _ => Ok(()),
+        }
     }
 
     /// Registers the node, and retries until meta has a leader.
@@ -95,7 +116,11 @@ impl Member {
             name: self.name.clone(),
             address: address(&self.name),
             zone: self.zone.clone(),
-            roles: roles.iter().map(|role| (*role).to_owned()).collect(),
+            roles: roles
+                .iter()
+                .map(|role| (*role).to_owned())
+                .chain([level::as_role()])
+                .collect(),
             state: v1::NodeState::Active.into(),
             incarnation: self.incarnation,
             // Registering does not cancel a drain, because meta keeps the node's existing drain
@@ -106,18 +131,7 @@ impl Member {
             node: Some(node),
             previous_incarnation,
         });
-        loop {
-            match meta
-                .execute(v1::Command {
-                    kind: Some(register.clone()),
-                })
-                .await
-            {
-                Ok(result) => return Ok(result),
-                Err(error) if error.is_retryable() => {}
-                Err(error) => return Err(error.into()),
-            }
-        }
+        execute(meta, register).await
     }
 
     /// Sends heartbeats to meta in a loop. Ends with an error if another process takes over this
@@ -129,6 +143,7 @@ impl Member {
                 Ok(v1::HeartbeatResponse {
                     known: true,
                     version,
+                    ..
                 }) => view.expect(version, asked),
                 Ok(v1::HeartbeatResponse { known: false, .. }) => {
                     if let Err(error) = self.register(&*meta, &view).await {
@@ -142,15 +157,29 @@ impl Member {
     }
 }
 
+/// Runs a command, and retries until meta has a leader.
+async fn execute(meta: &dyn MetaClient, kind: Kind) -> Result<v1::CommandResult> {
+    let command = v1::Command { kind: Some(kind) };
+    loop {
+        match meta.execute(command.clone()).await {
+            Err(error) if error.is_retryable() => {}
+            result => return Ok(result?),
+        }
+    }
+}
+
 /// Waits until the local copy of the catalog has caught up with meta's leader.
 pub async fn wait_for_catalog(meta: &dyn MetaClient, view: &ClusterView, node: u64) {
     loop {
-        if let Ok(leader) = meta.heartbeat(node, 0).await
-            && view
-                .wait_for_version(leader.version, Duration::from_secs(5))
-                .await
-                .is_ok()
-        {
+        let asked = seam::now();
+        let Ok(leader) = meta.heartbeat(node, 0).await else {
+            continue;
+        };
+        let caught_up = view
+            .wait_for_version(leader.version, Duration::from_secs(3))
+            .await;
+        view.expect(leader.version, asked);
+        if caught_up.is_ok() {
             return;
         }
     }

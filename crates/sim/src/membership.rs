@@ -1,56 +1,68 @@
-//! Adds, drains and destroys nodes while other faults are active.
+//! Adds, drains and destroys nodes, and replaces their disks, while other faults are active.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bonghwa_cluster::node_id;
-use bonghwa_protocol::v1;
 use bonghwa_protocol::v1::command::Kind;
+use bonghwa_protocol::{MetaClient, v1};
 use bonghwa_seam as seam;
 
 use crate::dice;
-use crate::roles::Role;
+use crate::roles::{LATER_META, Role};
 use crate::world::World;
 
 /// How long the simulated operator waits for a drain to finish before requesting it again.
 const INSIST: Duration = Duration::from_secs(20);
 
-/// Adds an ingester, then drains or destroys a random ingester. Returns when the leaving node holds
-/// no partition.
+/// Makes one change of the ingesters and one of meta, at the same time. Returns when the nodes and
+/// disks that left keep nothing.
 pub async fn change(world: Arc<World>, really: bool) {
-    if !really {
-        return;
+    if really {
+        let ingesters = change_one(&world, Role::Ingester, "ingester-4");
+        let metas = change_one(&world, Role::Meta, LATER_META);
+        futures::future::join(ingesters, metas).await;
     }
+}
+
+/// Replaces the disk of a node. Or adds a node, and then drains or destroys one.
+async fn change_one(world: &World, role: Role, added: &str) {
     let pause = || {
         seam::sleep(dice::between(
             Duration::from_millis(100),
             Duration::from_secs(12),
         ))
     };
+    let keeps_name = dice::chance(0.4);
     pause().await;
-    let zone = format!("zone-{}", 1 + dice::below(3));
-    world.add("ingester-4", Role::Ingester, &zone);
-    pause().await;
-    let ingesters = world.names(Role::Ingester);
-    let Some(leaving) = dice::one_of(&ingesters).cloned() else {
+    if !keeps_name {
+        world.add(added, role, &format!("zone-{}", 1 + dice::below(3)));
+        pause().await;
+    }
+    let names = world.names(role);
+    let Some((leaving, id)) = dice::one_of(&names).and_then(|name| Some((name, world.id(name)?)))
+    else {
         return;
     };
-    if dice::chance(0.5) {
-        world.lose(&leaving);
-        wait_until_replaced(&world, &leaving).await;
+
+    if keeps_name {
+        world.replace_disk(leaving);
+    } else if role == Role::Ingester && dice::chance(0.5) {
+        world.lose(leaving);
     } else {
-        drain(&world, &leaving).await;
         // Repeat the drain request. Meta may have removed the node meanwhile, and it then rejoins
         // as an undrained node.
-        while seam::timeout(INSIST, wait_until_replaced(&world, &leaving))
+        drain(world, leaving).await;
+        while seam::timeout(INSIST, wait_until_replaced(world, id))
             .await
             .is_err()
         {
-            drain(&world, &leaving).await;
+            drain(world, leaving).await;
         }
-        world.stop(&leaving).await;
-        world.lose(&leaving);
+        world.stop(leaving).await;
+        world.lose(leaving);
     }
+    wait_until_replaced(world, id).await;
 }
 
 async fn drain(world: &World, name: &str) {
@@ -92,24 +104,33 @@ fn is_rejected(result: &v1::CommandResult) -> bool {
     )
 }
 
-/// Waits until all meta nodes are running, and none of their catalogs lists a partition replica on
-/// the named node.
-async fn wait_until_replaced(world: &World, name: &str) {
-    let id = node_id(name);
+/// Waits until meta's leader confirms that the disk has no replica and no place in meta's group.
+async fn wait_until_replaced(world: &World, id: u64) {
     loop {
-        let metas = world.names(Role::Meta);
-        let running: Vec<_> = metas
-            .iter()
-            .filter_map(|m| world.network.servers(m)?.meta_node())
-            .collect();
-        let keeps = |meta: &Arc<bonghwa_meta::Meta>| {
-            let catalog = meta.catalog();
-            catalog.all_partitions().any(|p| p.replicas.contains(&id)) || catalog.version() == 0
-        };
-        if running.len() == metas.len() && !running.iter().any(keeps) {
-            world.trace.line(format!("{name} keeps nothing any more"));
-            return;
+        for name in world.names(Role::Meta) {
+            let confirmed = world
+                .network
+                .call("client", &name, move |servers| async move {
+                    let meta = servers.meta_node()?;
+                    let members = meta.members();
+                    // A command commits only after the changes of the members before it.
+                    let nothing = Kind::RemoveNode(v1::RemoveNode { node: 0 });
+                    meta.execute(v1::Command {
+                        kind: Some(nothing),
+                    })
+                    .await
+                    .ok()?;
+                    let has_replica = meta
+                        .catalog()
+                        .all_partitions()
+                        .any(|p| p.replicas.contains(&id));
+                    Some(!has_replica && members.iter().all(|member| member.node != id))
+                });
+            if let Ok(Ok(Some(true))) = seam::timeout(Duration::from_secs(5), confirmed).await {
+                world.trace.line(format!("{id:x} keeps nothing any more"));
+                return;
+            }
         }
-        seam::sleep(Duration::from_millis(500)).await;
+        seam::sleep(Duration::from_secs(1)).await;
     }
 }

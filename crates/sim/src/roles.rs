@@ -10,11 +10,14 @@ use bonghwa_cluster::{ClusterDirectory, ClusterView, MetaRouter, node_id};
 use bonghwa_compactor::{Compactor, CompactorOptions, Storage};
 use bonghwa_distributor::Receiver;
 use bonghwa_ingester::{BlockStore, Ingester, IngesterOptions};
-use bonghwa_meta::{ControlOptions, Meta, MetaOptions, PlacementOptions};
+use bonghwa_meta::{
+    Bucket, ControlOptions, Fence, Keeper, KeeperOptions, Meta, MetaOptions, PlacementOptions,
+};
 use bonghwa_protocol::{IngesterClient, MetaClient, RpcError};
 use bonghwa_query::{Engine, EngineOptions};
 use bonghwa_replog::{Host, HostOptions, MemoryDisk, Store, StoreOptions};
 use bonghwa_seam as seam;
+use object_store::ObjectStore;
 use tokio::sync::watch;
 
 use crate::bugs::Bug;
@@ -26,6 +29,9 @@ use crate::objects::SimStore;
 /// The timeout of a query. The compactor keeps replaced blocks longer than this, so running queries
 /// can read them.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(12);
+
+/// The name of the meta node that some runs add.
+pub const LATER_META: &str = "meta-4";
 
 /// The role of a simulated node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -74,6 +80,8 @@ pub struct Servers {
 /// The parts of a node that survive a restart.
 #[derive(Clone)]
 pub struct Machine {
+    /// The id of the node's disk.
+    pub id: u64,
     /// The node's role.
     pub role: Role,
     /// The node's name.
@@ -172,25 +180,27 @@ pub fn address(name: &str) -> String {
 /// as it has started.
 pub async fn open(machine: Machine, around: &Surroundings, servers: &Arc<Servers>) -> Result<()> {
     let Machine {
+        id,
         role,
         name,
         zone,
         disk,
         incarnations,
     } = machine;
-    let member = Member::start(&name, &zone, role, incarnations);
+    let member = Member::start(id, &name, &zone, role, incarnations);
     if role == Role::Meta {
-        open_meta(&name, &disk, around, servers).await?;
+        open_meta(id, &name, &disk, around, servers).await?;
     } else if role == Role::Ingester {
-        open_log(&name, &disk, around, servers);
+        open_log(id, &name, &disk, around, servers);
     }
-    let meta = meta_client(&name, around, servers);
+    let meta = meta_client(&name, around);
     let view = ClusterView::follow(meta.clone());
     tokio::select! {
         biased;
         error = servers.failed() => return Err(error),
         () = wait_for_catalog(&*meta, &view, member.id()) => {}
     }
+    member.take_name(&*meta, &view).await?;
     member.register(&*meta, &view).await?;
     let (living, told) = (
         member.clone().live(meta.clone(), view.clone()),
@@ -201,12 +211,21 @@ pub async fn open(machine: Machine, around: &Surroundings, servers: &Arc<Servers
         told.disowned.send_replace(Some(format!("{why:#}")));
     })
     .detach();
+
+    let bucket = Bucket {
+        store: around.objects.clone(),
+        local_root: None,
+        url: "the simulated store".into(),
+    };
+    let fence = Fence::new(bucket.clone(), view.clone());
+    let store = fence.around(bucket.store.clone());
+    keep_bucket(name.clone(), bucket, fence, servers.clone());
     match role {
         Role::Meta => Ok(()),
-        Role::Ingester => open_ingester(member.id(), meta, view, around, servers).await,
+        Role::Ingester => open_ingester(member.id(), meta, view, store, around, servers).await,
         Role::Front => {
             if around.compacts {
-                open_compactor(member.id(), meta.clone(), &view, around)?;
+                open_compactor(member.id(), meta.clone(), &view, store)?;
             }
             open_front(&name, meta, view, around, servers);
             Ok(())
@@ -214,7 +233,20 @@ pub async fn open(machine: Machine, around: &Surroundings, servers: &Arc<Servers
     }
 }
 
+/// Renews the claim and the backups on a meta node. No run has a second cluster, so any node that
+/// loses the bucket is wrong.
+fn keep_bucket(node: String, bucket: Bucket, fence: Arc<Fence>, servers: Arc<Servers>) {
+    seam::spawn(async move { panic!("the fence has closed: {}", fence.lost().await) }).detach();
+    let Some(meta) = servers.meta_node() else {
+        return;
+    };
+    let interval = Duration::from_secs(8);
+    let keeper = Keeper::new(meta, bucket, KeeperOptions { node, interval });
+    seam::spawn(async move { panic!("the claim is lost: {}", keeper.run().await) }).detach();
+}
+
 fn open_log(
+    id: u64,
     name: &str,
     disk: &Arc<MemoryDisk>,
     around: &Surroundings,
@@ -225,42 +257,37 @@ fn open_log(
         from: name.to_owned(),
     });
     let store = Store::memory(disk, StoreOptions::default());
-    let host = Host::new(node_id(name), store, transport, HostOptions::default());
+    let host = Host::new(id, store, transport, HostOptions::default());
     servers.host.get_or_init(|| host).clone()
 }
 
-/// A node's meta client. It calls local meta directly, and other meta nodes over the network.
-fn meta_client(name: &str, around: &Surroundings, servers: &Servers) -> Arc<dyn MetaClient> {
+/// A node's meta client. It knows the first meta nodes, and the one that may be added.
+fn meta_client(name: &str, around: &Surroundings) -> Arc<dyn MetaClient> {
     let client = |meta: &String| -> (String, Arc<dyn MetaClient>) {
         let address = address(meta);
         let wire = Wire::new(&around.network, name, &address);
         (address, Arc::new(RemoteMeta(wire)))
     };
-    let others = around
-        .metas
-        .iter()
-        .filter(|meta| *meta != name)
-        .map(client)
-        .collect();
-    let mut router = MetaRouter::new(others);
-    if let Some(local) = servers.meta() {
-        router = router.with_local(&address(name), local);
-    }
+    let later = LATER_META.to_owned();
+    let router = MetaRouter::new(around.metas.iter().chain([&later]).map(client).collect());
     around.bug.in_meta_client(Arc::new(router), &around.objects)
 }
 
 async fn open_meta(
+    id: u64,
     name: &str,
     disk: &Arc<MemoryDisk>,
     around: &Surroundings,
-    servers: &Servers,
+    servers: &Arc<Servers>,
 ) -> Result<()> {
-    let host = open_log(name, disk, around, servers);
-    let members: BTreeMap<u64, String> = around
+    let host = open_log(id, name, disk, around, servers);
+    // A later node, or a later disk, joins the group of the first ones.
+    let mut members: BTreeMap<u64, String> = around
         .metas
         .iter()
         .map(|meta| (node_id(meta), address(meta)))
         .collect();
+    let is_founder = members.insert(id, address(name)).is_some();
     let placement = Some(PlacementOptions {
         replication_factor: 3,
         partitions_per_signal: 1,
@@ -276,12 +303,17 @@ async fn open_meta(
         trim_every: 40,
         history_changes: 30,
         control,
-        ..MetaOptions::new(members, true)
+        ..MetaOptions::new(members, is_founder)
     };
     let meta = Meta::open(&host, options).await?;
-    meta.wait_ready().await?;
     servers.meta_node.get_or_init(|| meta.clone());
-    servers.meta.get_or_init(|| meta);
+    let servers = servers.clone();
+    seam::spawn(async move {
+        if meta.wait_ready().await.is_ok() {
+            servers.meta.get_or_init(|| meta);
+        }
+    })
+    .detach();
     Ok(())
 }
 
@@ -289,6 +321,7 @@ async fn open_ingester(
     id: u64,
     meta: Arc<dyn MetaClient>,
     view: Arc<ClusterView>,
+    store: Arc<dyn ObjectStore>,
     around: &Surroundings,
     servers: &Servers,
 ) -> Result<()> {
@@ -296,7 +329,7 @@ async fn open_ingester(
         return Ok(());
     };
     let store = BlockStore {
-        store: around.objects.clone(),
+        store,
         local_root: None,
     };
     let ingester = Ingester::open(id, host, meta, view, store, around.ingester.clone()).await?;
@@ -346,7 +379,7 @@ fn open_compactor(
     node: u64,
     meta: Arc<dyn MetaClient>,
     view: &Arc<ClusterView>,
-    around: &Surroundings,
+    store: Arc<dyn ObjectStore>,
 ) -> Result<()> {
     let options = CompactorOptions {
         interval: Duration::from_secs(4),
@@ -358,7 +391,7 @@ fn open_compactor(
         ..CompactorOptions::default()
     };
     let storage = Storage {
-        store: around.objects.clone(),
+        store,
         local_root: None,
     };
     let compactor =

@@ -13,7 +13,9 @@ use parking_lot::Mutex;
 use tokio::runtime::Builder;
 
 use crate::bugs::Bug;
-use crate::invariants::{catalog_and_objects, exactly_once, logs_agree, metas_agree, serving};
+use crate::invariants::{
+    catalog_and_objects, exactly_once, logs_agree, metas_agree, restorable, serving,
+};
 use crate::roles::Role;
 use crate::workload;
 use crate::world::{Settings, World};
@@ -81,10 +83,15 @@ pub fn run(plan: Plan) -> Result<Report> {
         let world = build(plan, kind);
         world.trace.line(format!("{kind:?}"));
         let mut report = Report::default();
-        if seam::timeout(LONGEST, live(&world, kind, &mut report))
-            .await
-            .is_err()
-        {
+        // After a violation, the later checks would only wait for their time limits.
+        let until_violation = async {
+            tokio::select! {
+                biased;
+                () = world.violated() => {}
+                () = live(&world, kind, &mut report) => {}
+            }
+        };
+        if seam::timeout(LONGEST, until_violation).await.is_err() {
             world.violation(format!(
                 "the run did not end within {LONGEST:?} of simulated time"
             ));
@@ -108,7 +115,7 @@ pub fn run(plan: Plan) -> Result<Report> {
 /// The options of a run that the seed chooses.
 #[derive(Clone, Copy, Debug)]
 struct Kind {
-    /// Whether ingesters are added, drained and destroyed during the run.
+    /// Whether nodes are added and drained, and lose their disks during the run.
     membership: bool,
     /// How often clients try to send a batch. It is 1 if membership changes, because the product
     /// does not deduplicate a retry after the partition was replaced.
@@ -239,6 +246,7 @@ async fn live(world: &Arc<World>, kind: Kind, report: &mut Report) {
     if let Some(catalog) = metas_agree::check(world).await {
         report.blocks = catalog.block_count();
         catalog_and_objects::check(world, &catalog).await;
+        restorable::check(world, &catalog).await;
     }
 }
 

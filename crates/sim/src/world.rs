@@ -6,11 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use bonghwa_cluster::node_id;
 use bonghwa_ingester::IngesterOptions;
 use bonghwa_replog::MemoryDisk;
 use bonghwa_seam::{self as seam, Process};
 use parking_lot::Mutex;
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 
 use crate::bugs::Bug;
 use crate::dice;
@@ -42,6 +43,7 @@ pub struct World {
     around: Surroundings,
     nodes: Mutex<BTreeMap<String, Node>>,
     violations: Mutex<Vec<String>>,
+    violated: Notify,
     stale_reads: AtomicUsize,
     exits: mpsc::UnboundedSender<Exit>,
 }
@@ -108,6 +110,7 @@ impl World {
             around,
             nodes: Mutex::default(),
             violations: Mutex::default(),
+            violated: Notify::new(),
             stale_reads: AtomicUsize::new(0),
             exits,
         });
@@ -117,11 +120,35 @@ impl World {
 
     /// Adds a machine with an empty disk and starts it.
     pub fn add(&self, name: &str, role: Role, zone: &str) {
+        self.add_with_id(name, role, zone, node_id(name));
+    }
+
+    /// Gives a machine an empty disk, and starts it again under the same name.
+    pub fn replace_disk(&self, name: &str) {
+        let Some(old) = self.nodes.lock().get(name).map(|node| node.machine.clone()) else {
+            return;
+        };
+        self.lose(name);
+        self.add_with_id(
+            name,
+            old.role,
+            &old.zone,
+            node_id(&format!("{name}/{}", old.id)),
+        );
+    }
+
+    /// Returns the id of the disk that a machine has now.
+    pub fn id(&self, name: &str) -> Option<u64> {
+        self.nodes.lock().get(name).map(|node| node.machine.id)
+    }
+
+    fn add_with_id(&self, name: &str, role: Role, zone: &str, id: u64) {
         let disk = MemoryDisk::new();
         disk.set_sync_time(Duration::from_millis(1), Duration::from_millis(6));
         disk.set_lying(self.bug == Bug::LyingDisk && role == Role::Ingester);
         let (name, zone) = (name.to_owned(), zone.to_owned());
         let machine = Machine {
+            id,
             role,
             name: name.clone(),
             zone,
@@ -265,6 +292,12 @@ impl World {
     pub fn violation(&self, what: String) {
         self.trace.line(format!("VIOLATION: {what}"));
         self.violations.lock().push(what);
+        self.violated.notify_one();
+    }
+
+    /// Waits for the first violation.
+    pub async fn violated(&self) {
+        self.violated.notified().await;
     }
 
     /// Records a query that missed records because of a stale catalog.

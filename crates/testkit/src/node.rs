@@ -129,6 +129,11 @@ impl Node {
         .await
     }
 
+    /// Returns everything that the node has logged.
+    pub fn log(&self) -> Result<String> {
+        Ok(std::fs::read_to_string(&self.process.log)?)
+    }
+
     /// Ends the process as a power cut would.
     pub fn kill9(&mut self) -> Result<()> {
         self.process.kill()

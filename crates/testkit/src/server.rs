@@ -154,6 +154,25 @@ impl Server {
         })
     }
 
+    /// Sets an environment variable for later starts and commands.
+    pub fn set_env(&mut self, name: &str, value: &str) {
+        self.env.retain(|(known, _)| known != name);
+        self.env.push((name.to_owned(), value.to_owned()));
+    }
+
+    /// Waits until the process has ended by itself, and returns the end of its log.
+    pub async fn ends(&mut self) -> Result<String> {
+        let process = &mut self.process;
+        wait::until("the server ends", STOP, || {
+            let ended = process
+                .check_alive()
+                .err()
+                .ok_or_else(|| "it still runs".to_owned());
+            async move { ended.map(|error| error.to_string()) }
+        })
+        .await
+    }
+
     /// Ends the process as a power cut would: SIGKILL, no warning.
     pub fn kill9(&mut self) -> Result<()> {
         self.process.kill()

@@ -1,9 +1,11 @@
 //! Tests that stored data stays correct, and that ordinary faults lose no data.
 
 mod blocks;
+mod bucket;
 mod cases;
 mod connections;
 mod disk;
+mod healing;
 mod s3;
 mod senders;
 mod upgrade;

@@ -14,9 +14,10 @@ use http::{HeaderMap, HeaderValue, StatusCode, header};
 use prometheus::{IntCounterVec, register_int_counter_vec};
 use serde_json::json;
 
-use super::callers::Callers;
+use super::callers::{Caller, Callers};
 use super::routes::{self, Needs};
 use super::watch::Watched;
+use super::whoami::{self, Whoami};
 use crate::config;
 use crate::tenancy::Tenancy;
 
@@ -127,10 +128,23 @@ impl Gate {
         }))
     }
 
+    fn whoami(&self, speaks: Speaks, request: &Request) -> Response {
+        let Some(callers) = &self.callers else {
+            return axum::Json(Whoami::anybody()).into_response();
+        };
+        match authenticate(&callers.current(), request.headers()) {
+            Ok(caller) => axum::Json(Whoami::of(caller)).into_response(),
+            Err(refusal) => speaks.refuse(Needs::Read, request.headers(), refusal),
+        }
+    }
+
     async fn pass(&self, speaks: Speaks, mut request: Request, next: Next) -> Response {
         let Some(needs) = routes::needs(request.uri().path()) else {
             return speaks.not_served(&request);
         };
+        if request.uri().path() == whoami::PATH {
+            return self.whoami(speaks, &request);
+        }
         if self.tenancy == Tenancy::Single
             && needs != Needs::Admin
             && let Some(tenants) = self.of_one_team(needs, &request)
@@ -179,20 +193,7 @@ fn decide(
         return Ok(None);
     }
     let headers = request.headers();
-    let mut presented = headers.get_all(header::AUTHORIZATION).iter();
-    let caller = match (presented.next(), presented.next()) {
-        (Some(only), None) => callers.find(only.as_bytes()),
-        _ => None,
-    };
-    let Some(caller) = caller else {
-        let message = "Authorization has no valid credentials: send `Bearer TOKEN`, or Basic with user name and \
-                       password, of a caller in auth.file";
-        return Err(Refusal::new(
-            StatusCode::UNAUTHORIZED,
-            "credentials",
-            message,
-        ));
-    };
+    let caller = authenticate(callers, headers)?;
     let name = &caller.name;
     if let Some(right) = caller.lacks(needs) {
         let message = format!(
@@ -227,6 +228,25 @@ fn decide(
         tenants.only().map_err(|error| bad(error.to_string()))?;
     }
     as_header(&tenants)
+}
+
+/// Returns the caller whose credentials the request has.
+fn authenticate<'a>(callers: &'a Callers, headers: &HeaderMap) -> Result<&'a Caller, Refusal> {
+    let mut presented = headers.get_all(header::AUTHORIZATION).iter();
+    let caller = match (presented.next(), presented.next()) {
+        (Some(only), None) => callers.find(only.as_bytes()),
+        _ => None,
+    };
+    let Some(caller) = caller else {
+        let message = "Authorization has no valid credentials: send `Bearer TOKEN`, or Basic with user name and \
+                       password, of a caller in auth.file";
+        return Err(Refusal::new(
+            StatusCode::UNAUTHORIZED,
+            "credentials",
+            message,
+        ));
+    };
+    Ok(caller)
 }
 
 /// Returns the tenants that the request names.

@@ -9,6 +9,7 @@ mod file;
 mod gate;
 pub mod routes;
 mod watch;
+mod whoami;
 
 pub use file::read;
 pub use gate::{Gate, Speaks};

@@ -56,6 +56,14 @@ pub const ROUTES: &[(&str, Needs)] = &[
     ("/-/healthy", Needs::Nothing),
     ("/-/ready", Needs::Nothing),
     ("/version", Needs::Nothing),
+    // The console's files hold no data.
+    ("/ui", Needs::Nothing),
+    ("/ui/", Needs::Nothing),
+    ("/ui/{*path}", Needs::Nothing),
+    // It checks the credentials itself, and any caller may ask.
+    ("/api/v1/whoami", Needs::Nothing),
+    ("/api/v1/dashboards", Needs::Alerts),
+    ("/api/v1/dashboards/{uid}", Needs::Alerts),
     ("/metrics", Needs::Overview),
     ("/ring", Needs::Overview),
     ("/config", Needs::Admin),

@@ -1,131 +1,113 @@
-//! `bonghwa meta rebuild`: rebuilds the catalog from the metadata in the blocks.
+//! `bonghwa meta restore` and `meta rebuild`: bring a lost catalog back from the object store.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use bonghwa_block::BlockError;
-use bonghwa_cluster::Backoff;
-use bonghwa_meta::MetaOptions;
-use bonghwa_model::Signal;
-use bonghwa_protocol::{MetaClient, RemoteOptions, v1};
-use futures::TryStreamExt;
-use object_store::{ObjectMeta, ObjectStore};
+use bonghwa_cluster::seam;
+use bonghwa_meta::{GROUP, Meta, MetaOptions, Recovered, Recovery, Source, State};
+use bonghwa_protocol::{RemoteOptions, v1};
+use clap::Args;
 
 use crate::config::Config;
 use crate::identity::Identity;
-use crate::{node, storage};
+use crate::{disk_id, node, storage};
 
-/// How often the object store is asked before the rebuild gives up.
-const ATTEMPTS: usize = 6;
-
-/// The metadata read from the objects in the store.
-#[derive(Debug, Default)]
-struct Found {
-    blocks: Vec<v1::Block>,
-    damaged: Vec<BlockError>,
+/// What a restore may put aside.
+#[derive(Args)]
+pub struct RestoreFlags {
+    /// Move the log that the data directory has to `log.replaced-TIME`. Its unflushed records stay
+    /// there.
+    #[arg(long)]
+    replace: bool,
+    /// Take the object store even from a cluster that is running. That cluster then stops.
+    #[arg(long)]
+    force: bool,
 }
 
-/// Rebuilds the catalog. Partitions come back sealed and without replicas: their logs are lost, but
-/// their flushed data stays. The next start creates additional partitions.
-pub async fn rebuild(config: Config) -> Result<()> {
-    let store = storage::open(&config)?;
-    let found = find_blocks(&store.store).await?;
-    let rebuilt = bonghwa_meta::rebuild(found.blocks);
-    let blocks = rebuilt.catalog.blocks.len();
-    restore(&config, rebuilt.catalog).await?;
-    for error in &found.damaged {
-        println!("left out: {error}");
+/// Restores the catalog into a new group of one. Partitions come back sealed and without replicas:
+/// their logs are lost, but their flushed data stays. The next start creates new partitions.
+pub async fn restore(config: Config, flags: RestoreFlags, source: Source) -> Result<()> {
+    let name = Identity::of_disk(&config)?.name;
+    let has_catalog = has_catalog(&config)?;
+    if has_catalog && !flags.replace {
+        bail!(
+            "data_dir: the catalog has a log in {} already, and nothing was restored: name an empty directory, or \
+             add --replace to move that log aside",
+            config.data_dir.display()
+        );
     }
-    for orphan in &rebuilt.orphans {
-        println!("left out: {}: {}", orphan.path, orphan.reason);
+    if let Some(first) = other_first_peer(&config) {
+        set_log_aside(&config, has_catalog)?;
+        println!(
+            "nothing is restored here: run this command on the first meta node, {first}, which this node joins"
+        );
+        return Ok(());
     }
-    let (orphans, unreadable) = (rebuilt.orphans.len(), found.damaged.len());
+
+    let bucket = storage::bucket_of(&config, &storage::open(&config)?);
+    if !flags.force {
+        let waiting = |node: &str, left: Duration| {
+            println!(
+                "waiting up to {} s to see whether node {node} still runs",
+                left.as_secs() + 1
+            );
+        };
+        bucket.wait_until_abandoned(waiting).await?;
+    }
+    // A first run shows any failure while the store still has its old owner.
+    let mut recovery = Recovery::new(bucket.clone());
+    recovery.run(source).await?;
+    let takeover = bucket.take_over(&name).await?;
+    let recovered = recovery.run(source).await?;
+
+    set_log_aside(&config, has_catalog)?;
+    store(&config, &name, &takeover.sign(&recovered)).await?;
+    report(&recovered);
+    if config.meta_peer_addresses().len() > 1 {
+        println!("start the other meta nodes with empty data directories: they join this one");
+    }
+    Ok(())
+}
+
+/// Also fails if a server is using the data directory.
+fn has_catalog(config: &Config) -> Result<bool> {
+    let (host, _) = node::open_log(config, 0, &RemoteOptions::default())?;
+    Ok(host.has_entries(GROUP)?)
+}
+
+/// Returns the first of `meta_peers`, if this node is a later one. So all may run the same command.
+fn other_first_peer(config: &Config) -> Option<String> {
+    let peers = config.meta_peer_addresses();
+    let (first, later) = peers.split_first()?;
+    let is_later = later.contains(&config.advertise) || later.contains(&config.grpc_listen);
+    is_later.then(|| first.clone())
+}
+
+fn set_log_aside(config: &Config, has_catalog: bool) -> Result<()> {
+    if !has_catalog {
+        return Ok(());
+    }
+    let log = config.data_dir.join("log");
+    let aside = log.with_extension(format!("replaced-{}", seam::unix_nanos() / 1_000_000));
+    std::fs::rename(&log, &aside)
+        .and_then(|()| storage::sync(&config.data_dir))
+        .with_context(|| format!("moving {} aside", log.display()))?;
     println!(
-        "{blocks} blocks are in the catalog again; {orphans} left out, {unreadable} unreadable"
+        "the old log is in {}: delete it when you no longer need it",
+        aside.display()
     );
     Ok(())
 }
 
-/// Reads the metadata of all objects. A block that the restore misses stays missing. So an object
-/// is skipped only if neither a retry nor another version could read it.
-async fn find_blocks(store: &Arc<dyn ObjectStore>) -> Result<Found> {
-    let mut found = Found::default();
-    for object in list(store).await? {
-        let path = object.location.as_ref();
-        match patiently(
-            || bonghwa_block::read_footer(store, path),
-            BlockError::retryable,
-        )
-        .await
-        {
-            Ok(block) => found.blocks.push(block),
-            Err(error @ BlockError::Damaged { .. }) => found.damaged.push(error),
-            Err(error @ BlockError::Version { .. }) => {
-                bail!(
-                    "{error}; nothing was restored: run `meta rebuild` of the version that wrote it"
-                )
-            }
-            Err(error) => {
-                bail!(
-                    "object_store: {error}; nothing was restored: run `meta rebuild` again when the block can be read"
-                )
-            }
-        }
-    }
-    Ok(found)
-}
+async fn store(config: &Config, name: &str, state: &State) -> Result<()> {
+    let id = disk_id::of_log(&config.data_dir.join("log"), name)?;
+    let (host, _) = node::open_log(config, id, &RemoteOptions::default())?;
+    let members = BTreeMap::from([(id, config.grpc_listen.clone())]);
+    let meta = Meta::open(&host, MetaOptions::new(members, true)).await?;
+    meta.wait_ready().await?;
 
-async fn list(store: &Arc<dyn ObjectStore>) -> Result<Vec<ObjectMeta>> {
-    let mut objects = Vec::new();
-    for signal in Signal::ALL {
-        let listed = patiently(
-            || storage::objects(store.as_ref(), signal).try_collect::<Vec<_>>(),
-            |_| true,
-        )
-        .await;
-        objects
-            .extend(listed.context("object_store: it cannot be listed, and nothing was restored")?);
-    }
-    Ok(objects)
-}
-
-/// Retries transient errors a few times.
-async fn patiently<T, E>(
-    attempt: impl AsyncFn() -> Result<T, E>,
-    may_pass: impl Fn(&E) -> bool,
-) -> Result<T, E> {
-    let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(2));
-    for _ in 1..ATTEMPTS {
-        match attempt().await {
-            Err(error) if may_pass(&error) => backoff.wait().await,
-            done => return done,
-        }
-    }
-    attempt().await
-}
-
-/// Puts the catalog into a new meta.
-async fn restore(config: &Config, mut catalog: v1::RestoreCatalog) -> Result<()> {
-    for partition in &mut catalog.partitions {
-        partition.set_state(v1::PartitionState::Sealed);
-        partition.replicas.clear();
-    }
-    if config.meta_peer_addresses().len() > 1 {
-        bail!(
-            "meta_peers: {} are several nodes, and a rebuild makes a group of one: rebuild with an empty meta_peers \
-             and run meta on that node alone",
-            config.meta_peers
-        );
-    }
-    let node = Identity::of_disk(config)?;
-    let (host, _) = node::open_log(config, node.id, &RemoteOptions::default())?;
-    let members = BTreeMap::from([(node.id, config.grpc_listen.clone())]);
-    let meta = node::open_meta(&host, MetaOptions::new(members, true)).await?;
-    meta.wait_leader(Duration::from_secs(30)).await?;
-    let kind = Some(v1::command::Kind::RestoreCatalog(catalog));
-    let result = meta.execute(v1::Command { kind }).await?;
+    let result = meta.restore(state).await?;
     meta.shutdown().await?;
     if let Some(v1::command_result::Outcome::Rejection(rejection)) = result.outcome {
         bail!("{}", rejection.message);
@@ -133,124 +115,31 @@ async fn restore(config: &Config, mut catalog: v1::RestoreCatalog) -> Result<()>
     Ok(())
 }
 
-#[cfg(test)]
-mod tests {
-    use std::cell::Cell;
-
-    use bonghwa_block::WriteOptions;
-    use bonghwa_model::TenantId;
-    use bonghwa_model::thin::Piece;
-    use object_store::ObjectStoreExt;
-    use object_store::memory::InMemory;
-
-    use super::*;
-
-    const GOOD: &str = "logs/l0/good.parquet";
-
-    async fn store_with(objects: &[(&str, &[u8])]) -> Arc<dyn ObjectStore> {
-        let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
-        for (path, bytes) in objects {
-            store
-                .put(&(*path).into(), bytes.to_vec().into())
-                .await
-                .unwrap();
+fn report(recovered: &Recovered) {
+    for error in &recovered.damaged {
+        println!("left out: {error}");
+    }
+    for orphan in &recovered.left_out {
+        println!("left out: {}: {}", orphan.path, orphan.reason);
+    }
+    match recovered
+        .backup_time
+        .map(chrono::DateTime::from_timestamp_nanos)
+    {
+        Some(time) => {
+            let time = time.format("%Y-%m-%d %H:%M:%S UTC");
+            println!(
+                "rules, silences, error groups, limits, dashboards and deletes are as of {time}"
+            );
         }
-        store
+        None => println!(
+            "the object store has no backup of meta: rules, silences and open deletes are lost"
+        ),
     }
-
-    /// Builds a block without records.
-    fn block(path: &str) -> Vec<u8> {
-        let (nothing, options): (&[(TenantId, Piece)], _) = (&[], WriteOptions::default());
-        bonghwa_block::write_l0(
-            Signal::Logs,
-            "logs-0001",
-            0,
-            1,
-            path.into(),
-            nothing,
-            &options,
-        )
-        .unwrap()
-        .bytes
-        .to_vec()
-    }
-
-    /// Builds the block as a later version would write it.
-    fn of_a_later_version(mut block: Vec<u8>) -> Vec<u8> {
-        // Thrift's compact protocol: the value follows its key, with a byte for its type and one
-        // for its length.
-        let key = b"bonghwa.version";
-        let at = block.windows(key.len()).position(|w| w == key).unwrap() + key.len();
-        assert_eq!(block[at + 1], 1, "a version of one digit");
-        block[at + 2] = b'9';
-        block
-    }
-
-    #[tokio::test]
-    async fn a_damaged_block_is_passed_over() {
-        let garbage = &b"no parquet at all, but long enough"[..];
-        let store = store_with(&[
-            (GOOD, &block(GOOD)),
-            ("logs/l0/x.parquet", garbage),
-            ("metrics/y", b"short"),
-        ])
-        .await;
-        let found = find_blocks(&store).await.unwrap();
-        assert_eq!(
-            found
-                .blocks
-                .iter()
-                .map(|b| b.path.as_str())
-                .collect::<Vec<_>>(),
-            [GOOD]
-        );
-        let said: Vec<String> = found.damaged.iter().map(BlockError::to_string).collect();
-        assert!(
-            said.len() == 2 && said[0].contains("logs/l0/x.parquet is damaged"),
-            "{said:?}"
-        );
-    }
-
-    #[tokio::test]
-    async fn a_later_versions_block_ends_the_rebuild() {
-        let mut later = of_a_later_version(block(GOOD)).to_vec();
-        // The edit broke the checksums, so mark them as a later format too.
-        let magic = later
-            .windows(8)
-            .rposition(|bytes| bytes == b"BONGHWA1")
-            .unwrap();
-        later[magic + 7] = b'9';
-        let store = store_with(&[("logs/l0/also.parquet", &block(GOOD)), (GOOD, &later)]).await;
-        let error = find_blocks(&store).await.unwrap_err().to_string();
-        for words in [
-            GOOD,
-            "version 9",
-            "nothing was restored",
-            "the version that wrote it",
-        ] {
-            assert!(error.contains(words), "{error}");
-        }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn what_may_pass_is_tried_again() {
-        for (fails, passes, tries, result) in [
-            (0, true, 1, Ok(1)),
-            (2, true, 3, Ok(3)),
-            (2, false, 1, Err(1)),
-            (ATTEMPTS, true, ATTEMPTS, Err(ATTEMPTS)),
-        ] {
-            let tried = Cell::new(0);
-            let attempt = async || {
-                tried.set(tried.get() + 1);
-                if tried.get() > fails {
-                    Ok(tried.get())
-                } else {
-                    Err(tried.get())
-                }
-            };
-            assert_eq!(patiently(attempt, |_| passes).await, result);
-            assert_eq!(tried.get(), tries);
-        }
-    }
+    println!(
+        "{} blocks are in the catalog again; {} left out, {} unreadable",
+        recovered.state.catalog().block_count(),
+        recovered.left_out.len(),
+        recovered.damaged.len()
+    );
 }

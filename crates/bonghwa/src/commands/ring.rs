@@ -1,5 +1,5 @@
-//! `bonghwa ring` shows the nodes and partitions. `drain` takes a node off the rings, and `undrain`
-//! puts it back.
+//! `bonghwa ring` shows the nodes, meta's members and the partitions. `drain` takes a node off the
+//! rings, and `undrain` puts it back.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::client::Address;
 use super::table::{self, Row};
-use crate::pages;
+use crate::ring::SECTIONS;
 
 /// `bonghwa ring`.
 #[derive(Args)]
@@ -24,9 +24,9 @@ pub struct RingArgs {
 #[derive(Subcommand)]
 enum RingCommand {
     /// Take a node off the rings. Its partitions are replaced by new ones on other nodes, then
-    /// sealed and flushed. The command waits until the node holds no data and can be stopped. The
-    /// node stays drained, even after a restart, until `undrain` or until it has been down for
-    /// `cluster.lost_after`.
+    /// sealed and flushed. A meta node leaves meta's group. The command waits until the node holds
+    /// no data and can be stopped. The node stays drained, even after a restart, until `undrain` or
+    /// until it has been down for `cluster.lost_after`.
     Drain {
         /// The node's name.
         node: String,
@@ -36,6 +36,15 @@ enum RingCommand {
         /// Put the node back on the rings when it restarts after the drain has finished.
         #[arg(long)]
         until_restart: bool,
+    },
+    /// Wait until a node can be stopped for a restart, without any log losing its quorum. The exit
+    /// code is 1 if the time runs out.
+    WaitSafe {
+        /// The node's name.
+        node: String,
+        /// How many seconds to wait.
+        #[arg(long, default_value_t = 600)]
+        wait: u64,
     },
     /// Take a drained node back: it gets partitions again.
     Undrain {
@@ -61,6 +70,9 @@ pub async fn run(args: RingArgs) -> Result<()> {
             )
             .await
         }
+        Some(RingCommand::WaitSafe { node, wait }) => {
+            wait_safe(&args.address, &node, Duration::from_secs(wait)).await
+        }
         Some(RingCommand::Undrain { node }) => undrain(&args.address, &node).await,
     }
 }
@@ -71,10 +83,7 @@ async fn show(address: &Address) -> Result<()> {
         "catalog version {}, {} blocks",
         ring["version"], ring["blocks"]
     );
-    for (section, columns) in [
-        ("nodes", pages::NODE_COLUMNS),
-        ("partitions", pages::PARTITION_COLUMNS),
-    ] {
+    for (section, columns) in SECTIONS {
         println!("\n{section}");
         let row = |item: &Value| {
             Row(columns
@@ -123,7 +132,7 @@ async fn drain(
         )))
         .await?;
     let deadline = seam::now() + patience;
-    let mut shown = usize::MAX;
+    let mut shown = String::new();
     loop {
         let ring = ring(address).await?;
         let keeps = |partition: &&Value| {
@@ -137,18 +146,72 @@ async fn drain(
             .flatten()
             .filter(keeps)
             .count();
-        if left == 0 {
+        if left == 0 && !must_leave_meta(&ring, node, until_restart) {
             println!("{node} keeps no partition: it can be stopped");
             return Ok(());
         }
-        if left != shown {
-            println!("{node} keeps {left} partitions");
-            shown = left;
+        let keeps = if left == 0 {
+            "its place in meta".into()
+        } else {
+            format!("{left} partitions")
+        };
+        if keeps != shown {
+            println!("{node} keeps {keeps}");
+            shown.clone_from(&keeps);
         }
         if seam::now() >= deadline {
             bail!(
-                "{node} still keeps {left} partitions after {patience:?}; it goes on draining: see `bonghwa ring`"
+                "{node} still keeps {keeps} after {patience:?}; it goes on draining: see `bonghwa ring`"
             );
+        }
+        seam::sleep(Duration::from_millis(500)).await;
+    }
+}
+
+fn rows<'a>(ring: &'a Value, section: &str) -> &'a [Value] {
+    ring[section].as_array().map_or(&[], Vec::as_slice)
+}
+
+/// Returns whether a drained node has yet to leave meta's group. The last member never leaves.
+fn must_leave_meta(ring: &Value, node: &str, until_restart: bool) -> bool {
+    let own = rows(ring, "nodes").iter().find(|row| row["name"] == node);
+    let has_role = |role: &str| own.is_some_and(|own| rows(own, "roles").iter().any(|r| r == role));
+    if !has_role("meta") || until_restart && has_role("ingester") || ring["meta"].is_null() {
+        return false;
+    }
+    // Without members, meta has no leader at the moment.
+    match rows(ring, "meta") {
+        [] => true,
+        [_] => false,
+        members => members.iter().any(|member| member["name"] == node),
+    }
+}
+
+async fn wait_safe(address: &Address, node: &str, patience: Duration) -> Result<()> {
+    let deadline = seam::now() + patience;
+    let mut has_said = false;
+    loop {
+        let ring = ring(address).await?;
+        let Some(own) = rows(&ring, "nodes").iter().find(|row| row["name"] == node) else {
+            bail!("node is {node:?}, which is not in the cluster: see `bonghwa ring`");
+        };
+        let logs: Vec<&str> = rows(own, "needed_by")
+            .iter()
+            .filter_map(Value::as_str)
+            .collect();
+        if logs.is_empty() {
+            println!("{node} can be stopped");
+            return Ok(());
+        }
+
+        let logs = logs.join(", ");
+        if seam::now() >= deadline {
+            bail!(
+                "{node} is still needed by {logs} after {patience:?}: see `bonghwa ring` for the missing replica"
+            );
+        }
+        if !std::mem::replace(&mut has_said, true) {
+            println!("{node} is needed by {logs}, until another replica is back");
         }
         seam::sleep(Duration::from_millis(500)).await;
     }

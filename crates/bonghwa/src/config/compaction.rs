@@ -28,7 +28,7 @@ pub struct Compaction {
     /// Objects that compaction replaced are deleted after this time. It must be longer than any
     /// query takes.
     pub grace: Time,
-    /// Objects that the catalog does not list are deleted when they are this old.
+    /// Uploads that were never committed are deleted when they are this old.
     pub orphan_age: Time,
     /// Every block is read and verified once in this time; 0: never.
     pub scrub_period: Time,

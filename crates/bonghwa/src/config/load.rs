@@ -325,7 +325,7 @@ fn check_cluster(config: &Config) -> Result<(), ConfigError> {
             "it is empty, and the target names scraper: name a file with jobs".into(),
         );
     }
-    if !roles.has("meta") && config.join_addresses().is_empty() {
+    if !roles.has("meta") && !config.read_only && config.join_addresses().is_empty() {
         return error(
             "join",
             format!(
@@ -334,7 +334,7 @@ fn check_cluster(config: &Config) -> Result<(), ConfigError> {
             ),
         );
     }
-    if !roles.has("meta") && !config.meta_peers.is_empty() {
+    if !roles.has("meta") && !config.read_only && !config.meta_peers.is_empty() {
         return error(
             "meta_peers",
             format!(

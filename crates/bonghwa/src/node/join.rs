@@ -1,27 +1,28 @@
-//! The steps before a node opens its roles: find or open meta, and register with it.
+//! The steps before a node opens its roles: find or open meta, register with it, and make sure that
+//! the object store is this cluster's.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use bonghwa_cluster::{ClusterView, MetaRouter, seam};
 use bonghwa_ingester::BlockStore;
-use bonghwa_meta::{Meta, MetaOptions};
+use bonghwa_meta::{Bucket, GROUP, Meta, MetaOptions, Mirror};
 use bonghwa_protocol::{MetaClient, RemoteOptions};
 use bonghwa_replog::{Host, Store, StoreOptions};
 use tokio::sync::watch;
 
 use super::PeerServices;
+use super::meta_group::{self, Entry};
+use super::ownership::Ownership;
 use crate::config::Config;
-use crate::identity::remember;
-use crate::membership::{self, Member};
+use crate::membership::Member;
 use crate::peer::PeerTransport;
 use crate::roles::{Need, Roles};
 use crate::storage;
-
-/// The file that remembers which nodes meta's group has.
-const META_MEMBERS: &str = "meta-members";
+use crate::waiting::Waiting;
 
 /// A registered node. Its roles are opened from this.
 pub(super) struct Joined<'a> {
@@ -30,78 +31,60 @@ pub(super) struct Joined<'a> {
     pub doors: &'a PeerServices,
     pub remote: &'a RemoteOptions,
     pub roles: Roles,
+    /// The object store. Writers must put it behind the fence of `ownership`.
     pub store: BlockStore,
+    pub ownership: Ownership,
     pub log: Option<Arc<Host>>,
     pub local_meta: Option<Arc<Meta>>,
     pub meta: Arc<dyn MetaClient>,
     pub view: Arc<ClusterView>,
+    /// Holds the reason once the process has lost its identity.
+    pub disowned: watch::Receiver<Option<String>>,
 }
 
+/// A node on its way into the cluster.
+struct Joining<'a> {
+    config: &'a Config,
+    member: &'a Member,
+    doors: &'a PeerServices,
+    remote: &'a RemoteOptions,
+    log: Option<(Arc<Host>, Arc<PeerTransport>)>,
+    local_meta: Option<Arc<Meta>>,
+    tasks: &'a mut Vec<seam::Task>,
+}
+
+/// Joins the cluster. The tasks that it adds must run as long as the node.
 pub(super) async fn join<'a>(
     config: &'a Config,
     member: &'a Member,
     doors: &'a PeerServices,
     remote: &'a RemoteOptions,
+    tasks: &mut Vec<seam::Task>,
 ) -> Result<Joined<'a>> {
     let roles = config.roles()?;
     let store = storage::open(config)?;
-    let log = if roles.need(Need::Log) {
-        Some(open_log(config, member.identity.id, remote)?)
+    let bucket = storage::bucket_of(config, &store);
+    let log = roles
+        .need(Need::Log)
+        .then(|| open_log(config, member.identity.id, remote));
+    let mut node = Joining {
+        config,
+        member,
+        doors,
+        remote,
+        log: log.transpose()?,
+        local_meta: None,
+        tasks,
+    };
+
+    let (meta, view) = if config.read_only {
+        node.mirror(&bucket).await?
     } else {
-        None
+        node.register(&roles, &bucket).await?
     };
-    if let Some((host, _)) = &log {
-        let _ = doors.host.set(host.clone());
-    }
-    let local_meta = match &log {
-        Some((host, _)) if roles.has("meta") => {
-            let members = meta_members(config, member, remote).await?;
-            Some((
-                open_meta(host, config.meta_options(members.clone())).await?,
-                members,
-            ))
-        }
-        _ => None,
-    };
-    let meta: Arc<dyn MetaClient> = match &local_meta {
-        Some((local, members)) => {
-            doors.meta.open(local.clone());
-            let others: Vec<String> = members
-                .values()
-                .filter(|a| **a != member.address)
-                .cloned()
-                .collect();
-            Arc::new(
-                MetaRouter::connect(&others, remote.clone())?
-                    .with_local(&member.address, local.clone()),
-            )
-        }
-        None => Arc::new(MetaRouter::connect(
-            &config.join_addresses(),
-            remote.clone(),
-        )?),
-    };
-    let view = ClusterView::follow(meta.clone());
-    let local_failed = async {
-        match &local_meta {
-            Some((local, _)) => local.failed().await,
-            None => std::future::pending().await,
-        }
-    };
-    // The catalog copy follows the log. If the log failed now, the wait would never end.
-    tokio::select! {
-        error = local_failed => return Err(error).context("a log failed for good"),
-        () = wait_for_catalog(&*meta, &view, member.identity.id) => {}
-    }
-    if local_meta.is_some() {
-        refuse_strange_blocks(&view, &store, config).await?;
-    }
-    if let Some((_, transport)) = &log {
-        transport.follow(view.clone());
-    }
-    member.register(&*meta, &view, remote).await?;
-    member.identity.registered(config)?;
-    let (log, local_meta) = (log.map(|(host, _)| host), local_meta.map(|(meta, _)| meta));
+    let disowned = node.start_heartbeats(&meta, &view);
+    let ownership =
+        Ownership::establish(config, member, bucket, &view, node.local_meta.clone()).await?;
     Ok(Joined {
         config,
         member,
@@ -109,11 +92,189 @@ pub(super) async fn join<'a>(
         remote,
         roles,
         store,
-        log,
-        local_meta,
+        ownership,
+        log: node.log.map(|(host, _)| host),
+        local_meta: node.local_meta,
         meta,
         view,
+        disowned,
     })
+}
+
+/// A client of meta, and the copy of its catalog.
+type Followed = (Arc<dyn MetaClient>, Arc<ClusterView>);
+
+impl Joining<'_> {
+    async fn mirror(&self, bucket: &Bucket) -> Result<Followed> {
+        let interval = self.config.cluster.backup_interval.0;
+        let meta: Arc<dyn MetaClient> = Mirror::open(bucket.clone(), interval).await?;
+        let view = self.follow(&meta).await;
+        let blocks = view.current().block_count();
+        tracing::info!(blocks, "read-only: this server only answers queries");
+        Ok((meta, view))
+    }
+
+    async fn register(&mut self, roles: &Roles, bucket: &Bucket) -> Result<Followed> {
+        if let Some((host, _)) = &self.log {
+            let _ = self.doors.host.set(host.clone());
+        }
+        let entry = if roles.has("meta") {
+            Some(self.entry(bucket).await?)
+        } else {
+            None
+        };
+        match &entry {
+            Some(Entry::Return) => self.open_meta(None).await?,
+            Some(Entry::Found(founders)) => self.open_meta(Some(founders.clone())).await?,
+            Some(Entry::Join) | None => {}
+        }
+
+        let meta = self.router(roles)?;
+        let local_failed = async {
+            match &self.local_meta {
+                Some(local) => local.failed().await,
+                None => std::future::pending().await,
+            }
+        };
+        // The catalog copy follows the log. If the log failed now, the wait would never end.
+        let view = tokio::select! {
+            error = local_failed => return Err(error).context("a log failed for good"),
+            view = self.follow(&meta) => view,
+        };
+        if let Some((_, transport)) = &self.log {
+            transport.follow(view.clone());
+        }
+        self.member.take_name(&*meta, &view, self.remote).await?;
+        self.member.register(&*meta, &view, self.remote).await?;
+        self.member.identity.registered(self.config)?;
+
+        // Until now, a leader of an older release could have taken this node for the lost one.
+        if entry == Some(Entry::Join) {
+            tracing::info!("joining meta's group with an empty log");
+            self.open_meta(None).await?;
+        }
+        Ok((meta, view))
+    }
+
+    async fn entry(&self, bucket: &Bucket) -> Result<Entry> {
+        let (host, _) = self.log.as_ref().context("meta has no log")?;
+        if host.has_entries(GROUP)? {
+            return Ok(Entry::Return);
+        }
+
+        // Look before the peers can found the group with this node, and claim the store.
+        let refusal = match bucket.check_unused().await {
+            Err(refusal) if self.config.meta_peer_addresses().len() < 2 => {
+                return Err(refusal.into());
+            }
+            // The store may be in use by the very group that this node is about to join.
+            Err(refusal) => Some(refusal),
+            Ok(()) => None,
+        };
+        self.doors
+            .may_found_meta
+            .store(refusal.is_none(), Ordering::Release);
+        meta_group::entry_with_empty_log(self.config, self.member, self.remote, refusal).await
+    }
+
+    /// Opens the local part of meta's group. It serves callers once it has caught up.
+    async fn open_meta(&mut self, founders: Option<BTreeMap<u64, String>>) -> Result<()> {
+        let (host, transport) = self.log.clone().context("meta has no log")?;
+        let alone = || [(self.member.identity.id, self.member.address.clone())].into();
+        let options = MetaOptions {
+            bootstrap: founders.is_some(),
+            ..self.config.meta_options(founders.unwrap_or_else(alone))
+        };
+        let meta = Meta::open(&host, options).await?;
+        for node in meta.catalog().nodes() {
+            transport.learn(node.id, &node.address);
+        }
+
+        let peers = self.config.meta_peer_addresses();
+        let remote = self.remote.clone();
+        self.tasks.push(seam::spawn(async move {
+            meta_group::introduce_peers(peers, &transport, &remote).await;
+        }));
+        let door = self.doors.meta.clone();
+        self.local_meta = Some(meta.clone());
+        self.tasks.push(seam::spawn(async move {
+            // A failure of the log ends the process elsewhere.
+            if meta.wait_ready().await.is_ok() {
+                door.open(meta);
+            }
+        }));
+        Ok(())
+    }
+
+    fn router(&self, roles: &Roles) -> Result<Arc<dyn MetaClient>> {
+        let remote = self.remote.clone();
+        if !roles.has("meta") {
+            return Ok(Arc::new(MetaRouter::connect(
+                &self.config.join_addresses(),
+                remote,
+            )?));
+        }
+        let address = &self.member.address;
+        let mut others = self.config.meta_peer_addresses();
+        others.retain(|peer| peer != address);
+        let router = MetaRouter::connect(&others, remote)?;
+        Ok(Arc::new(
+            router.with_local(address, self.doors.meta.clone()),
+        ))
+    }
+
+    /// Returns a copy of the catalog that has caught up with meta's leader.
+    async fn follow(&self, meta: &Arc<dyn MetaClient>) -> Arc<ClusterView> {
+        let hosts = [&self.config.meta_peers, &self.config.join];
+        let hosts = hosts.into_iter().find(|hosts| !hosts.is_empty());
+        let hosts = hosts.unwrap_or(&self.member.address);
+        let mut waiting = Waiting::begin();
+        let mut view = None;
+        loop {
+            let asked = seam::now();
+            let leader = match meta.heartbeat(self.member.identity.id, 0).await {
+                Ok(leader) => leader,
+                Err(error) => {
+                    waiting.still(format_args!(
+                        "a leader of meta at {hosts}: {error}. It needs most of its nodes; if their disks are \
+                         lost, see `bonghwa meta restore`"
+                    ));
+                    continue;
+                }
+            };
+
+            let view = view.get_or_insert_with(|| ClusterView::follow(meta.clone()));
+            let caught_up = view
+                .wait_for_version(leader.version, Duration::from_secs(3))
+                .await;
+            view.expect(leader.version, asked);
+            match caught_up {
+                Ok(_) => return view.clone(),
+                Err(error) => waiting.still(format_args!("the catalog from {hosts}: {error}")),
+            }
+        }
+    }
+
+    /// The returned channel reports the reason if the node loses its identity.
+    fn start_heartbeats(
+        &mut self,
+        meta: &Arc<dyn MetaClient>,
+        view: &Arc<ClusterView>,
+    ) -> watch::Receiver<Option<String>> {
+        let (disown, disowned) = watch::channel(None);
+        let member = self.member.clone();
+        let meta = meta.clone();
+        let view = view.clone();
+        let remote = self.remote.clone();
+        let every = self.config.cluster.heartbeat.0;
+        self.tasks.push(seam::spawn(async move {
+            let error = member.live(meta, view, remote, every).await;
+            disown.send_replace(Some(format!("{error:#}")));
+            // Keep the channel open, so that later readers also see the reason.
+            std::future::pending::<()>().await;
+        }));
+        disowned
+    }
 }
 
 /// Opens the log of a data directory.
@@ -128,134 +289,6 @@ pub fn open_log(
     let store = Store::open(&path, StoreOptions::default())
         .with_context(|| format!("opening the log in {}", path.display()))?;
     let transport = PeerTransport::new(remote.clone());
-    Ok((
-        Host::new(id, store, transport.clone(), config.host_options()),
-        transport,
-    ))
-}
-
-/// Opens the control plane, and waits until it takes commands.
-pub async fn open_meta(host: &Host, options: MetaOptions) -> Result<Arc<Meta>> {
-    let meta = Meta::open(host, options).await?;
-    meta.wait_ready().await?;
-    Ok(meta)
-}
-
-/// Waits until the local copy of the catalog has caught up with meta's leader.
-async fn wait_for_catalog(meta: &dyn MetaClient, view: &ClusterView, node: u64) {
-    loop {
-        let asked = seam::now();
-        match meta.heartbeat(node, 0).await {
-            Ok(leader) => match view
-                .wait_for_version(leader.version, Duration::from_secs(5))
-                .await
-            {
-                Ok(_) => return view.expect(leader.version, asked),
-                Err(error) => tracing::warn!(%error, "waiting for the catalog"),
-            },
-            Err(error) => tracing::warn!(%error, "waiting for meta"),
-        }
-    }
-}
-
-/// Starts the heartbeats. The returned channel reports the reason if the node loses its identity.
-pub(super) fn live(
-    member: &Member,
-    meta: &Arc<dyn MetaClient>,
-    view: &Arc<ClusterView>,
-    remote: &RemoteOptions,
-    every: Duration,
-) -> (seam::Task, watch::Receiver<Option<String>>) {
-    let (disown, disowned) = watch::channel(None);
-    let (member, meta, view, remote) = (member.clone(), meta.clone(), view.clone(), remote.clone());
-    let task = seam::spawn(async move {
-        let error = member.live(meta, view, remote, every).await;
-        disown.send_replace(Some(format!("{error:#}")));
-        // Keep the channel open, so that later readers also see the reason.
-        std::future::pending::<()>().await;
-    });
-    (task, disowned)
-}
-
-/// Returns the meta nodes and their addresses. The first start asks the nodes, and later starts use
-/// the stored list.
-async fn meta_members(
-    config: &Config,
-    member: &Member,
-    remote: &RemoteOptions,
-) -> Result<BTreeMap<u64, String>> {
-    let peers = config.meta_peer_addresses();
-    if peers.is_empty() {
-        return Ok(BTreeMap::from([(
-            member.identity.id,
-            member.address.clone(),
-        )]));
-    }
-    let path = config.data_dir.join(META_MEMBERS);
-    let known: BTreeMap<String, u64> = std::fs::read_to_string(&path)
-        .ok()
-        .and_then(|text| serde_json::from_str(&text).ok())
-        .unwrap_or_default();
-    let known: Option<BTreeMap<u64, String>> = peers
-        .iter()
-        .map(|peer| known.get(peer).map(|id| (*id, peer.clone())))
-        .collect();
-    let members = match known {
-        Some(members) => members,
-        None => {
-            let asked = membership::identify_peers(&peers, remote).await;
-            let members: BTreeMap<u64, String> = asked.into_iter().collect();
-            let text: BTreeMap<&String, u64> =
-                members.iter().map(|(id, address)| (address, *id)).collect();
-            remember(&serde_json::to_string(&text)?, &path)
-                .with_context(|| format!("writing {}", path.display()))?;
-            members
-        }
-    };
-    if members.len() != peers.len() {
-        bail!(
-            "meta_peers: two of {} are one node: list each once",
-            config.meta_peers
-        );
-    }
-    if !members.contains_key(&member.identity.id) {
-        bail!(
-            "meta_peers: this node, {}, is none of {}: list the address that it advertises, {}, on all meta nodes",
-            member.identity.name,
-            config.meta_peers,
-            member.address
-        );
-    }
-    Ok(members)
-}
-
-/// Refuses an empty catalog if the store has blocks, because the real catalog was lost. New
-/// partitions would reuse the old names and restart their positions at 0. The old blocks would be
-/// invisible, and a later rebuild could not separate old from new.
-async fn refuse_strange_blocks(
-    view: &ClusterView,
-    store: &BlockStore,
-    config: &Config,
-) -> Result<()> {
-    let catalog = view.current();
-    if catalog.block_count() > 0 || catalog.all_partitions().next().is_some() {
-        return Ok(());
-    }
-    let url = config.object_store_url();
-    let found = storage::any_object(store.store.as_ref()).await;
-    let found = found.with_context(|| {
-        format!(
-            "object_store: {url} cannot be listed, and a new data directory must not start beside blocks of \
-             another: check the URL, its endpoint and its credentials"
-        )
-    })?;
-    if let Some(object) = found {
-        bail!(
-            "object_store: {url} holds blocks ({object}), but the catalog in {} is empty, as after a lost disk: \
-             run `bonghwa meta rebuild` with the same flags to bring it back from the blocks, or start on an \
-             empty prefix",
-            config.data_dir.display()
-        );
-    }
-    Ok(())
+    let host = Host::new(id, store, transport.clone(), config.host_options());
+    Ok((host, transport))
 }

@@ -1,8 +1,12 @@
 //! The roles of one process. They open in dependency order and close in reverse order.
 
 mod join;
+mod meta_group;
 mod open;
+mod ownership;
+mod readiness;
 
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -26,13 +30,17 @@ use crate::deferred_role::DeferredRole;
 use crate::identity::Identity;
 use crate::membership::{self, Member};
 use crate::roles::{Need, Roles};
+use crate::waiting::Waiting;
+use ownership::Ownership;
 
-pub use join::{open_log, open_meta};
+pub use join::open_log;
 
 /// The services that other nodes call. Each becomes available when its role opens.
 pub struct PeerServices {
     /// The replicated log, which receives messages from other nodes.
     pub host: Arc<OnceLock<Arc<Host>>>,
+    /// Whether this meta node has an empty log and an unused object store.
+    pub may_found_meta: Arc<AtomicBool>,
     /// The meta service of this node.
     pub meta: Arc<DeferredRole<dyn MetaClient>>,
     /// The ingester.
@@ -53,6 +61,7 @@ impl PeerServices {
         );
         PeerServices {
             host: Arc::default(),
+            may_found_meta: Arc::default(),
             meta,
             ingester,
             graph,
@@ -71,6 +80,8 @@ pub struct Node {
     pub view: Arc<ClusterView>,
     /// The client that reaches all ingesters.
     pub ingesters: Arc<dyn IngesterClient>,
+    /// The replicated log, if this node has a disk.
+    pub log: Option<Arc<Host>>,
     /// The control plane, if it runs here.
     pub local_meta: Option<Arc<Meta>>,
     /// The ingester, if it runs on this node.
@@ -91,6 +102,8 @@ pub struct Node {
     drain_timeout: Option<Duration>,
     /// Holds the reason once the process has lost its identity and must exit.
     disowned: watch::Receiver<Option<String>>,
+    ownership: Ownership,
+    was_ready: AtomicBool,
     _tasks: Vec<seam::Task>,
 }
 
@@ -112,20 +125,21 @@ impl Node {
         let served = |catalog: &bonghwa_cluster::Catalog| {
             Signal::ALL.iter().all(|s| !catalog.ring(*s).is_empty())
         };
+        let mut waiting = Waiting::begin();
         while self
             .view
             .wait_for(Duration::from_secs(10), served)
             .await
             .is_err()
         {
-            tracing::warn!(
-                "waiting for partitions on the rings: they need as many ingesters as replication_factor says"
+            waiting.still(
+                "partitions on the rings: they need as many ingesters as replication_factor says",
             );
         }
     }
 
-    /// Waits until the process must exit: a log accepts no more writes, or another process took
-    /// this node's identity.
+    /// Waits until the process must exit: a log accepts no more writes, another process took
+    /// this node's identity, or another catalog owns the object store. Meta is backed up meanwhile.
     pub async fn failed(&self) -> anyhow::Error {
         let ingester = async {
             match &self.ingester {
@@ -143,6 +157,7 @@ impl Node {
             error = ingester => error.context("a log failed for good"),
             error = meta => error.context("a log failed for good"),
             error = self.disowned() => error,
+            error = self.ownership.keep() => error,
         }
     }
 
@@ -194,6 +209,7 @@ impl Node {
         if let Some(ingester) = &self.ingester {
             ingester.shutdown().await;
         }
+        self.ownership.close().await;
         if let Some(meta) = &self.local_meta
             && let Err(error) = meta.shutdown().await
         {

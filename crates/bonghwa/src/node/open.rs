@@ -8,13 +8,13 @@ use bonghwa_block::RangeCache;
 use bonghwa_cluster::{ClusterDirectory, StoredTenants, connect_ingester, seam};
 use bonghwa_compactor::{Compactor, Storage};
 use bonghwa_distributor::{GraphPeers, Receiver};
-use bonghwa_ingester::Ingester;
+use bonghwa_ingester::{BlockStore, Ingester};
 use bonghwa_protocol::{GraphClient, IngesterClient, RemoteGraph, RemoteOptions, RpcError};
 use bonghwa_query::{Engine, EngineOptions, Peers};
 use bonghwa_ruler::{Data, Ruler, Store};
 use bonghwa_scraper::Scraper;
 
-use super::join::{Joined, join, live};
+use super::join::{Joined, join};
 use super::{Node, PeerServices};
 use crate::config::Config;
 use crate::membership::Member;
@@ -31,15 +31,8 @@ impl Node {
         doors: &PeerServices,
         remote: RemoteOptions,
     ) -> Result<Node> {
-        let node = join(config, &member, doors, &remote).await?;
-        let (heartbeats, disowned) = live(
-            &member,
-            &node.meta,
-            &node.view,
-            &remote,
-            config.cluster.heartbeat.0,
-        );
-        let mut tasks = vec![heartbeats];
+        let mut tasks = Vec::new();
+        let node = join(config, &member, doors, &remote, &mut tasks).await?;
         let ingester = node.ingester().await?;
         let local = ingester
             .clone()
@@ -58,7 +51,10 @@ impl Node {
             compactor: node.compactor(&mut tasks)?,
             scraper: node.scraper(writes.clone())?,
             ruler: node.ruler(writes, data.clone())?,
+            log: node.log,
             local_meta: node.local_meta,
+            ownership: node.ownership,
+            disowned: node.disowned,
             meta: node.meta,
             view: node.view,
             member,
@@ -68,7 +64,7 @@ impl Node {
             drain_timeout: config
                 .drain_on_shutdown
                 .then_some(config.cluster.drain_timeout.0),
-            disowned,
+            was_ready: false.into(),
             _tasks: tasks,
         })
     }
@@ -138,12 +134,16 @@ impl Joined<'_> {
             return Ok(None);
         };
         let (id, options) = (self.member.identity.id, self.config.ingester_options());
+        let store = BlockStore {
+            store: self.ownership.fenced(self.store.store.clone()),
+            ..self.store.clone()
+        };
         let opened = Ingester::open(
             id,
             log,
             self.meta.clone(),
             self.view.clone(),
-            self.store.clone(),
+            store,
             options,
         )
         .await?;
@@ -177,7 +177,9 @@ impl Joined<'_> {
             self.config.compactor.options(&self.config.retention),
         );
         let storage = Storage {
-            store: storage::patient(self.config, &self.store)?,
+            store: self
+                .ownership
+                .fenced(storage::patient(self.config, &self.store)?),
             local_root: self.store.local_root.clone(),
         };
         let compactor = Compactor::new(id, self.meta.clone(), self.view.clone(), storage, options)

@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bonghwa_cluster::seam;
@@ -34,16 +35,25 @@ type Waiting = Arc<Mutex<HashMap<u64, oneshot::Sender<Result<v1::LogMessage, Str
 pub(super) struct Link {
     pub address: String,
     calls: mpsc::Sender<Call>,
+    /// Set when a stream breaks, and cleared by the next answer.
+    failed: Arc<AtomicBool>,
     _task: seam::Task,
 }
 
 impl Link {
-    pub(super) fn new(address: &str, options: RemoteOptions) -> Self {
+    pub(super) fn new(node: u64, address: &str, options: RemoteOptions) -> Self {
         let (calls, queue) = mpsc::channel(QUEUE);
-        let task = seam::spawn(run(address.to_owned(), options, queue));
+        let failed = Arc::<AtomicBool>::default();
+        let target = Target {
+            node,
+            address: address.to_owned(),
+            failed: failed.clone(),
+        };
+        let task = seam::spawn(run(target, options, queue));
         Link {
             address: address.to_owned(),
             calls,
+            failed,
             _task: task,
         }
     }
@@ -51,12 +61,26 @@ impl Link {
     pub(super) fn calls(&self) -> mpsc::Sender<Call> {
         self.calls.clone()
     }
+
+    /// Returns whether the node was not reached at this address the last time.
+    pub(super) fn has_failed(&self) -> bool {
+        self.failed.load(Ordering::Relaxed)
+    }
 }
 
-async fn run(address: String, options: RemoteOptions, mut queue: mpsc::Receiver<Call>) {
-    let channel = match connect(&address, &options) {
+/// The other end of a link.
+struct Target {
+    node: u64,
+    address: String,
+    failed: Arc<AtomicBool>,
+}
+
+async fn run(target: Target, options: RemoteOptions, mut queue: mpsc::Receiver<Call>) {
+    let address = &target.address;
+    let channel = match connect(address, &options) {
         Ok(channel) => channel,
         Err(error) => {
+            target.failed.store(true, Ordering::Relaxed);
             while let Some(call) = queue.recv().await {
                 // The caller may have stopped waiting.
                 let _ = call.answer.send(Err(error.to_string()));
@@ -65,7 +89,7 @@ async fn run(address: String, options: RemoteOptions, mut queue: mpsc::Receiver<
         }
     };
     while let Some(first) = queue.recv().await {
-        let broken = stream(channel.clone(), first, &mut queue).await;
+        let broken = stream(&target, channel.clone(), first, &mut queue).await;
         tracing::debug!(address, broken, "the stream to a node ended");
         let until = seam::now() + PAUSE;
         // Calls during the pause would hit the same error. Fail them now, and let their senders
@@ -75,12 +99,18 @@ async fn run(address: String, options: RemoteOptions, mut queue: mpsc::Receiver<
         {
             let _ = call.answer.send(Err(broken.clone()));
         }
+        target.failed.store(true, Ordering::Relaxed);
     }
 }
 
 /// Runs one stream until it breaks, and returns the reason. All its calls have been answered by
 /// then.
-async fn stream(channel: Channel, first: Call, queue: &mut mpsc::Receiver<Call>) -> String {
+async fn stream(
+    target: &Target,
+    channel: Channel,
+    first: Call,
+    queue: &mut mpsc::Receiver<Call>,
+) -> String {
     let waiting = Waiting::default();
     let mut number = 0;
     let mut frame = |calls: Vec<Call>| {
@@ -99,6 +129,7 @@ async fn stream(channel: Channel, first: Call, queue: &mut mpsc::Receiver<Call>)
                 group,
                 kind: u32::from(kind),
                 body,
+                target: target.node,
                 ..Default::default()
             });
         }
@@ -124,7 +155,7 @@ async fn stream(channel: Channel, first: Call, queue: &mut mpsc::Receiver<Call>)
             };
             tokio::select! {
                 broken = write => broken,
-                broken = read(answers.into_inner(), &waiting) => broken,
+                broken = read(target, answers.into_inner(), &waiting) => broken,
             }
         }
     };
@@ -135,10 +166,14 @@ async fn stream(channel: Channel, first: Call, queue: &mut mpsc::Receiver<Call>)
 }
 
 /// Delivers responses to their callers until the stream ends. Returns the reason.
-async fn read(mut answers: Streaming<v1::LogFrame>, waiting: &Waiting) -> String {
+async fn read(target: &Target, mut answers: Streaming<v1::LogFrame>, waiting: &Waiting) -> String {
     loop {
         match answers.next().await {
+            Some(Ok(frame)) if frame.messages.iter().any(|message| message.wrong_node) => {
+                return "another node has its address".to_owned();
+            }
             Some(Ok(frame)) => frame.messages.into_iter().for_each(|message| {
+                target.failed.store(false, Ordering::Relaxed);
                 let caller = waiting.lock().remove(&message.id);
                 if let Some(caller) = caller {
                     // The caller may have stopped waiting.

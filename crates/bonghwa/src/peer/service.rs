@@ -1,5 +1,6 @@
 //! The server side: answers identity requests, and passes log messages to this node's groups.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use bonghwa_protocol::v1::peer_server::{Peer, PeerServer};
@@ -11,6 +12,7 @@ use futures::{FutureExt, stream};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::FRAME_BYTES;
+use crate::node::PeerServices;
 
 /// The maximum number of messages per stream that are handled at once. Further messages stay
 /// unread.
@@ -22,14 +24,32 @@ pub struct PeerService {
     identity: v1::Identity,
     /// Set once the log is open; a node without one answers that it has no groups.
     host: Arc<OnceLock<Arc<Host>>>,
+    may_found_meta: Arc<AtomicBool>,
 }
 
 impl PeerService {
-    /// Creates the node's tonic service. `host` is set once the log is open.
-    pub fn service(identity: v1::Identity, host: Arc<OnceLock<Arc<Host>>>) -> PeerServer<Self> {
-        PeerServer::new(PeerService { identity, host })
+    /// Creates the node's tonic service.
+    pub fn service(identity: v1::Identity, doors: &PeerServices) -> PeerServer<Self> {
+        let service = PeerService {
+            identity,
+            host: doors.host.clone(),
+            may_found_meta: doors.may_found_meta.clone(),
+        };
+        PeerServer::new(service)
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES)
+    }
+
+    fn meta_group(&self) -> v1::MetaGroup {
+        let group = self
+            .host
+            .get()
+            .and_then(|host| host.group(bonghwa_meta::GROUP));
+        let members = group.map_or_else(Vec::new, |group| group.membership().members);
+        v1::MetaGroup {
+            may_found: self.may_found_meta.load(Ordering::Acquire),
+            members: members.iter().map(|member| member.node).collect(),
+        }
     }
 }
 
@@ -41,7 +61,11 @@ impl Peer for PeerService {
         &self,
         _: Request<v1::IdentifyRequest>,
     ) -> Result<Response<v1::Identity>, Status> {
-        Ok(Response::new(self.identity.clone()))
+        let is_meta = self.identity.roles.iter().any(|role| role == "meta");
+        Ok(Response::new(v1::Identity {
+            meta_group: is_meta.then(|| self.meta_group()),
+            ..self.identity.clone()
+        }))
     }
 
     async fn exchange(
@@ -49,6 +73,7 @@ impl Peer for PeerService {
         request: Request<Streaming<v1::LogFrame>>,
     ) -> Result<Response<Self::ExchangeStream>, Status> {
         let exchange = Exchange {
+            node: self.identity.id,
             frames: request.into_inner(),
             host: self.host.clone(),
             at_work: FuturesUnordered::new(),
@@ -62,6 +87,7 @@ impl Peer for PeerService {
 /// One stream from another node. Responses are sent as they become ready. A single task does all
 /// the work, because waking a second task costs a follower more than most messages do.
 struct Exchange {
+    node: u64,
     frames: Streaming<v1::LogFrame>,
     host: Arc<OnceLock<Arc<Host>>>,
     at_work: FuturesUnordered<BoxFuture<'static, v1::LogMessage>>,
@@ -80,7 +106,7 @@ impl Exchange {
                 frame = self.frames.next(), if self.at_work.len() < AT_WORK => {
                     let host = self.host.get();
                     for message in frame?.ok()?.messages {
-                        self.at_work.push(answer(host.cloned(), message).boxed());
+                        self.at_work.push(answer(self.node, host.cloned(), message).boxed());
                     }
                 }
             }
@@ -101,14 +127,25 @@ impl Exchange {
     }
 }
 
-async fn answer(host: Option<Arc<Host>>, message: v1::LogMessage) -> v1::LogMessage {
+async fn answer(node: u64, host: Option<Arc<Host>>, message: v1::LogMessage) -> v1::LogMessage {
     let v1::LogMessage {
         id,
         group,
         kind,
         body,
+        target,
         ..
     } = message;
+    // A new disk may have the address of a lost one. It must not answer in that one's name.
+    if target != 0 && target != node {
+        return v1::LogMessage {
+            id,
+            error: format!("this is node {node}"),
+            wrong_node: true,
+            ..Default::default()
+        };
+    }
+
     let kind = u8::try_from(kind).ok().and_then(RpcKind::from_u8);
     let answer = match (host, kind) {
         (Some(host), Some(kind)) => host

@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
 use bonghwa_ingester::BlockStore;
+use bonghwa_meta::Bucket;
 use bonghwa_model::Signal;
-use futures::TryStreamExt;
 use futures::stream::BoxStream;
 use object_store::local::LocalFileSystem;
 use object_store::memory::InMemory;
@@ -64,6 +64,15 @@ pub fn open(config: &Config) -> Result<BlockStore> {
     }
 }
 
+/// Returns an open store as meta uses it.
+pub fn bucket_of(config: &Config, open: &BlockStore) -> Bucket {
+    Bucket {
+        store: open.store.clone(),
+        local_root: open.local_root.clone(),
+        url: config.object_store_url(),
+    }
+}
+
 /// How long a failing request is repeated.
 #[derive(Clone, Copy, PartialEq)]
 enum Retries {
@@ -100,16 +109,6 @@ pub fn objects(
     store.list(Some(&ObjectPath::from(signal.as_str())))
 }
 
-/// Returns one object of any signal, or `None` if the store is empty.
-pub async fn any_object(store: &dyn ObjectStore) -> object_store::Result<Option<ObjectPath>> {
-    for signal in Signal::ALL {
-        if let Some(object) = objects(store, signal).try_next().await? {
-            return Ok(Some(object.location));
-        }
-    }
-    Ok(None)
-}
-
 /// Creates a directory, and those above it that are missing, so that they survive a power cut.
 pub fn create_directory(path: &Path) -> io::Result<()> {
     let path = std::path::absolute(path)?;
@@ -141,23 +140,23 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let url = format!("file://{}/a/b", dir.path().display());
         for object_store in [url, "memory://".into()] {
-            let store = open(&Config {
+            let config = Config {
                 object_store,
                 ..Config::default()
-            })
-            .unwrap()
-            .store;
-            assert_eq!(any_object(store.as_ref()).await.unwrap(), None);
-            store.put(&"other/x".into(), "x".into()).await.unwrap();
-            assert_eq!(any_object(store.as_ref()).await.unwrap(), None);
-            store
-                .put(&"traces/l0/x.parquet".into(), "x".into())
+            };
+            let bucket = bucket_of(&config, &open(&config).unwrap());
+            bucket.check_unused().await.unwrap();
+            bucket
+                .store
+                .put(&"other/x".into(), "x".into())
                 .await
                 .unwrap();
-            assert_eq!(
-                any_object(store.as_ref()).await.unwrap(),
-                Some("traces/l0/x.parquet".into())
-            );
+            bucket.check_unused().await.unwrap();
+
+            let block = "traces/l0/x.parquet";
+            bucket.store.put(&block.into(), "x".into()).await.unwrap();
+            let refusal = bucket.check_unused().await.unwrap_err();
+            assert!(refusal.to_string().contains(block), "{refusal}");
         }
     }
 

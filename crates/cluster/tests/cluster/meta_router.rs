@@ -45,6 +45,7 @@ impl MetaClient for MetaNode {
         self.answer().map(|version| v1::HeartbeatResponse {
             known: true,
             version,
+            ..Default::default()
         })
     }
 

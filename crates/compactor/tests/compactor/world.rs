@@ -55,6 +55,14 @@ impl World {
             };
             meta.accept(Kind::CreatePartition(create));
         }
+        let claim = v1::BucketClaim {
+            backed_up_version: u64::MAX,
+            ..Default::default()
+        };
+        meta.accept(Kind::WriteRecords(v1::WriteRecords {
+            records: vec![Catalog::bucket_claim_note(&claim)],
+            ..Default::default()
+        }));
         let view = ClusterView::follow(meta.clone());
         World {
             store: TestStore::new(faults.clone()),

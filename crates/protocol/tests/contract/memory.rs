@@ -206,6 +206,7 @@ impl MetaClient for MemoryMeta {
         Ok(v1::HeartbeatResponse {
             known,
             version: *self.version.borrow(),
+            ..Default::default()
         })
     }
 

@@ -410,6 +410,7 @@ mod tests {
                 name: name.to_owned(),
                 members: BTreeMap::from([(1, String::new())]),
                 bootstrap: true,
+                fixed_members: true,
                 prompt_commits: false,
                 vital: false,
             };

@@ -4,4 +4,5 @@
 mod cluster;
 mod crash;
 mod kit;
+mod members;
 mod single_node;

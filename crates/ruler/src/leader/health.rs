@@ -40,7 +40,7 @@ pub(super) fn check(
         .collect();
     // Some problems must last a while before they fire, so that a half-saved file or a restart
     // raises no alert.
-    let kinds: [(&str, &str, &str, i64, Vec<Problem>); 6] = [
+    let kinds: [super::troubles::Kind; 6] = [
         (
             "record",
             site.locale.pick(
@@ -94,7 +94,8 @@ pub(super) fn check(
         .filter(|key| key.split('/').nth(1) == Some(HEALTH));
     let alarmed: Vec<TenantId> = alarmed.map(tenant_of).collect();
     let mut records = Vec::new();
-    for (kind, title, severity, hold, problems) in kinds {
+    let noted = super::troubles::kinds(catalog, site.locale, now);
+    for (kind, title, severity, hold, problems) in kinds.into_iter().chain(noted) {
         let alert = |(_, subject, summary): &Problem| {
             let labels = [
                 ("alertname", ALERT),
@@ -203,7 +204,11 @@ fn lost_nodes(catalog: &Catalog) -> Vec<Problem> {
         )
     };
     missed
-        .map(|node| (TenantId::default_tenant(), node.name.clone(), roles(node)))
+        .map(|node| {
+            // The alert goes on under the same name while a new disk takes over.
+            let name = node.former_name().unwrap_or(&node.name);
+            (TenantId::default_tenant(), name.to_owned(), roles(node))
+        })
         .collect()
 }
 

@@ -9,6 +9,7 @@ mod plan;
 mod probes;
 mod publish;
 mod sweep;
+mod troubles;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

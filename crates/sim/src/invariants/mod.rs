@@ -5,4 +5,5 @@ pub mod catalog_and_objects;
 pub mod exactly_once;
 pub mod logs_agree;
 pub mod metas_agree;
+pub mod restorable;
 pub mod serving;

@@ -137,6 +137,7 @@ pub fn alone(name: &str) -> GroupOptions {
         name: name.to_owned(),
         members: BTreeMap::from([(1, "one".to_owned())]),
         bootstrap: true,
+        fixed_members: true,
         prompt_commits: false,
         vital: false,
     }
@@ -255,6 +256,7 @@ impl Cluster {
             name: "logs-0".to_owned(),
             members,
             bootstrap: true,
+            fixed_members: true,
             prompt_commits: false,
             vital: false,
         };
