@@ -197,9 +197,12 @@ single:
 
 # Preset cluster: the control plane. 1, 3 or 5; it cannot be changed later.
 meta:
+  # 1, 3 or 5. An upgrade may change it.
   replicas: 3
-  # Before its first start, bring the catalog back from the blocks that the object store holds: those of a
-  # single node that becomes a cluster, or of a cluster whose meta is lost. For `replicas: 1`.
+  # Before its first start, bring the catalog back from the object store: that of a single node that becomes a
+  # cluster, or of a cluster whose meta is lost. Turn it off once the cluster runs.
+  restore: false
+  # The name that `restore` had in 0.1.0.
   rebuild: false
   resources:
     requests: { cpu: 250m, memory: 512Mi }
@@ -230,10 +233,11 @@ ingester:
     #  - { name: c, nodeZone: eu-west-1c }
     # For statefulSets: pods of one zone that are restarted at once, where the rollout-operator does it.
     maxUnavailable: 1
-  # What happens to an ingester that is scaled in, and only to such a one.
+  # What an ingester or a meta node does before it ends.
   drain:
     # Before a pod ends, it asks the Kubernetes API whether its StatefulSet still wants it. If not, it
-    # drains: its partitions are replaced, sealed and flushed. A restart never drains.
+    # drains: its partitions are replaced, sealed and flushed. A restart never drains. It waits until the other
+    # replicas can do without the pod.
     enabled: true
     # How long this may take; the pod's log and volume stay where it was not enough.
     timeoutSeconds: 900

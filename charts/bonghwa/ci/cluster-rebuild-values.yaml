@@ -1,8 +1,7 @@
-# A cluster that takes over the blocks of a single node, with a control plane of one node.
+# A cluster that takes over the blocks of a single node.
 preset: cluster
 objectStore:
   url: s3://telemetry/prod
   existingSecret: bonghwa-s3
 meta:
-  replicas: 1
-  rebuild: true
+  restore: true

@@ -33,9 +33,6 @@
 {{- range $role := list "ingester" "distributor" "querier" -}}
 {{- include "bonghwa.scalingGuards" (list $role (index $.Values $role "autoscaling")) -}}
 {{- end -}}
-{{- if and .Values.meta.rebuild (ne (int .Values.meta.replicas) 1) -}}
-{{- fail (printf "meta.rebuild is true and meta.replicas is %d: a rebuild makes a control plane of one node, set meta.replicas to 1" (int .Values.meta.replicas)) -}}
-{{- end -}}
 {{- include "bonghwa.zoneGuards" . -}}
 {{- include "bonghwa.upgradeGuards" . -}}
 {{- if and .Values.auth.enabled .Values.ingester.drain.enabled (not .Values.auth.tokenSecret) -}}
@@ -82,8 +79,8 @@
 {{- $name := include "bonghwa.fullname" . -}}
 {{- $meta := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-meta" $name) -}}
 {{- if $meta -}}
-{{- if ne (int $meta.spec.replicas) (int .Values.meta.replicas) -}}
-{{- fail (printf "meta.replicas is %d, and %d meta nodes run: their number is fixed at the first installation" (int .Values.meta.replicas) (int $meta.spec.replicas)) -}}
+{{- if and (gt (int $meta.spec.replicas) (int .Values.meta.replicas)) (not .Values.ingester.drain.enabled) -}}
+{{- fail (printf "meta.replicas is %d, and %d meta nodes run: those that go must drain, so set ingester.drain.enabled in an upgrade before this one" (int .Values.meta.replicas) (int $meta.spec.replicas)) -}}
 {{- end -}}
 {{- end -}}
 {{- $wanted := list -}}

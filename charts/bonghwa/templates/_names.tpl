@@ -57,7 +57,7 @@ helm.sh/chart: {{ printf "%s-%s" $root.Chart.Name $root.Chart.Version | replace 
 {{- printf "%s-%s.%s.svc.%s" (include "bonghwa.fullname" $root) (index . 1) $root.Release.Namespace $root.Values.clusterDomain -}}
 {{- end -}}
 
-{{- /* Every meta node's gRPC address. What a meta pod advertises is one of them, letter by letter. */ -}}
+{{- /* Every meta node's gRPC address. */ -}}
 {{- define "bonghwa.metaPeers" -}}
 {{- $peers := list -}}
 {{- range $n := until (int .Values.meta.replicas) -}}

@@ -1,7 +1,7 @@
 {{- /* A pod of any role. Takes a dictionary:
   root, component: the label, and the key of the role's values
   args: flags beside --config
-  advertise: HOST:PORT, or empty for the pod's address
+  advertise: HOST:PORT, or empty for the pod's address, which peers learn from meta sooner than from DNS
   claim: whether `data` is a volume claim of a StatefulSet; else it lives as long as the pod
   zone: a zone's name, or "label" for the pod's label; empty for none
   nodeZone: the zone that nodes must be in
@@ -11,7 +11,7 @@
   token: whether the pod may ask the Kubernetes API
   otlp: whether it takes OTLP
   scrapes: whether it scrapes, and so may find its targets by the Kubernetes API
-  rebuild: whether the catalog is rebuilt before the first start
+  restore: whether the catalog is restored before the first start
 */ -}}
 {{- define "bonghwa.podTemplate" -}}
 {{- $root := .root -}}
@@ -49,9 +49,9 @@ spec:
   {{- with $role.priorityClassName }}
   priorityClassName: {{ . }}
   {{- end }}
-  {{- if .rebuild }}
+  {{- if .restore }}
   initContainers:
-    {{- include "bonghwa.rebuild" $root | nindent 4 }}
+    {{- include "bonghwa.restore" $root | nindent 4 }}
   {{- end }}
   containers:
     - name: bonghwa
@@ -101,7 +101,7 @@ spec:
         - { name: otlp-grpc, containerPort: 4317 }
         - { name: otlp-http, containerPort: 4318 }
         {{- end }}
-      # /health answers while logs are replayed, however long; /ready once requests are taken.
+      # /health answers while logs are replayed, however long; /ready once the node has caught up.
       readinessProbe:
         httpGet: { path: /ready, port: http }
         periodSeconds: 5
@@ -204,9 +204,21 @@ spec:
   {{- include "bonghwa.scheduling" . | trim | nindent 2 }}
 {{- end -}}
 
-{{- /* Runs until it has succeeded once. A catalog that exists is not rebuilt: the command refuses it. */ -}}
-{{- define "bonghwa.rebuild" -}}
-- name: rebuild
+{{- /* The grace period and the preStop handler of a pod with a log, as JSON: (list root role). */ -}}
+{{- define "bonghwa.carefulStop" -}}
+{{- $drain := (index . 0).Values.ingester.drain -}}
+{{- $stop := dict "grace" (int (index . 1).terminationGracePeriodSeconds) -}}
+{{- if $drain.enabled -}}
+{{- $command := list "/bin/sh" "/etc/bonghwa/drain-if-scaled-in.sh" (printf "%d" (int $drain.timeoutSeconds)) -}}
+{{- $_ := set $stop "grace" (add $stop.grace (int $drain.timeoutSeconds)) -}}
+{{- $_ := set $stop "preStop" (dict "exec" (dict "command" $command)) -}}
+{{- end -}}
+{{- toJson $stop -}}
+{{- end -}}
+
+{{- /* Runs in the first meta pod, until it has succeeded once. The other pods join that one. */ -}}
+{{- define "bonghwa.restore" -}}
+- name: restore
   image: {{ include "bonghwa.image" . | quote }}
   imagePullPolicy: {{ .Values.image.pullPolicy }}
   securityContext:
@@ -215,8 +227,8 @@ spec:
     - /bin/sh
     - -ec
     - |
-      if [ ! -e /var/lib/bonghwa/rebuilt ]; then
-          bonghwa meta rebuild --config=/etc/bonghwa/bonghwa.yaml --target=meta
+      if [ "${BONGHWA_NODE_NAME##*-}" = 0 ] && [ ! -e /var/lib/bonghwa/rebuilt ]; then
+          bonghwa meta restore --config=/etc/bonghwa/bonghwa.yaml --target=meta
           touch /var/lib/bonghwa/rebuilt
       fi
   env:

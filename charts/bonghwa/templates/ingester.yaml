@@ -3,12 +3,7 @@
 {{- $role := .Values.ingester -}}
 {{- $drain := $role.drain -}}
 {{- $perZone := eq $role.zones.mode "statefulSets" -}}
-{{- $grace := int $role.terminationGracePeriodSeconds -}}
-{{- $preStop := dict -}}
-{{- if $drain.enabled -}}
-{{- $grace = add $grace (int $drain.timeoutSeconds) -}}
-{{- $preStop = dict "exec" (dict "command" (list "/bin/sh" "/etc/bonghwa/drain-if-scaled-in.sh" (printf "%d" (int $drain.timeoutSeconds)))) -}}
-{{- end -}}
+{{- $stop := include "bonghwa.carefulStop" (list . $role) | fromJson -}}
 {{ include "bonghwa.headless" (dict "root" . "component" "ingester") }}
 ---
 # One budget for all zones: two ingesters of different zones may hold the same partition.
@@ -61,14 +56,13 @@ spec:
       "root" $
       "component" "ingester"
       "args" (list "--target=ingester" (printf "--join=%s:7801" (include "bonghwa.domain" (list $ "meta"))))
-      "advertise" (printf "$(BONGHWA_NODE_NAME).%s:7801" (include "bonghwa.domain" (list $ "ingester")))
       "claim" true
       "zone" (eq $role.zones.mode "podLabel" | ternary "label" $set.zone)
       "nodeZone" $set.nodeZone
       "labels" $labels
       "apart" (list (eq $role.zones.mode "podLabel" | ternary "topology.kubernetes.io/zone" "kubernetes.io/hostname"))
-      "grace" $grace
-      "preStop" $preStop
+      "grace" $stop.grace
+      "preStop" $stop.preStop
       "token" $drain.enabled
     ) | nindent 4 }}
   volumeClaimTemplates:

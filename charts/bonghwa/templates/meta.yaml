@@ -1,6 +1,7 @@
 {{- if eq .Values.preset "cluster" -}}
 {{- $name := printf "%s-meta" (include "bonghwa.fullname" .) -}}
 {{- $role := .Values.meta -}}
+{{- $stop := include "bonghwa.carefulStop" (list . $role) | fromJson -}}
 {{ include "bonghwa.headless" (dict "root" . "component" "meta") }}
 ---
 apiVersion: apps/v1
@@ -24,9 +25,11 @@ spec:
       "root" .
       "component" "meta"
       "args" (list "--target=meta" (printf "--meta-peers=%s" (include "bonghwa.metaPeers" .)))
-      "advertise" (printf "$(BONGHWA_NODE_NAME).%s:7801" (include "bonghwa.domain" (list . "meta")))
       "claim" true
-      "rebuild" $role.rebuild
+      "restore" (or $role.restore $role.rebuild)
+      "grace" $stop.grace
+      "preStop" $stop.preStop
+      "token" .Values.ingester.drain.enabled
       "apart" (list "kubernetes.io/hostname")
     ) | nindent 4 }}
   volumeClaimTemplates:

@@ -1,5 +1,5 @@
 {{- if and (eq .Values.preset "cluster") .Values.ingester.drain.enabled -}}
-# An ingester that is told to stop asks whether its StatefulSet still wants it: nothing more is allowed.
+# An ingester or a meta node that is told to stop asks whether its StatefulSet still wants it: nothing more is allowed.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -10,6 +10,7 @@ rules:
   - apiGroups: [apps]
     resources: [statefulsets/scale]
     resourceNames:
+      - {{ include "bonghwa.fullname" . }}-meta
       {{- range include "bonghwa.ingesterSets" . | fromJsonArray }}
       - {{ .name }}
       {{- end }}

@@ -168,7 +168,7 @@ fn expand(text: &str, environment: &BTreeMap<String, String>) -> Result<String> 
     Ok(expanded)
 }
 
-/// A meta node finds itself in the list of peers by its advertised address.
+/// The list of peers has each meta pod's name in the headless service.
 #[test]
 #[ignore = "tier peers"]
 fn meta_nodes_are_among_their_peers_and_others_join_them() -> Result<()> {
@@ -195,12 +195,8 @@ fn meta_nodes_are_among_their_peers_and_others_join_them() -> Result<()> {
                         "{case}: {replicas} replicas, and the peers are {peers:?}"
                     );
                     for (n, peer) in peers.iter().enumerate() {
-                        let environment = environment(container, &format!("{own}-{n}"))?;
-                        let advertised = &environment["BONGHWA_ADVERTISE"];
-                        ensure!(
-                            advertised == peer,
-                            "{case}: {own}-{n} advertises {advertised}, its peers know {peer}"
-                        );
+                        let name = format!("{own}-{n}.{own}.telemetry.svc.cluster.local:7801");
+                        ensure!(*peer == name, "{case}: the peers know {name} as {peer}");
                     }
                 } else {
                     let join =
@@ -241,7 +237,8 @@ fn ingesters_know_their_zone() -> Result<()> {
 
 /// Keys that are not compared with the schema of `config`. The chart sets most of them itself, or
 /// forbids them. For example, a pod must not drain at every stop.
-const CHARTS_OWN: [&str; 23] = [
+const CHARTS_OWN: [&str; 24] = [
+    "read_only",
     "target",
     "node_name",
     "zone",

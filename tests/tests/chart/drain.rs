@@ -68,6 +68,14 @@ fn an_ingester_drains_only_when_it_is_scaled_in() -> Result<()> {
             "bonghwa called: ring drain {pod} --until-restart --wait 60\n"
         ));
         ensure!(drained == drains, "{pod} was told {answer}: {}", run.log);
+        let waited = run
+            .log
+            .contains(&format!("bonghwa called: ring wait-safe {pod}"));
+        ensure!(
+            waited == says.starts_with("it is one of"),
+            "{pod} was told {answer}: {}",
+            run.log
+        );
     }
     Ok(())
 }

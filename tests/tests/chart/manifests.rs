@@ -99,10 +99,10 @@ fn pods_are_locked_down() -> Result<()> {
                 pod.spec["enableServiceLinks"] == false,
                 "{name}: enableServiceLinks"
             );
-            // Only ingesters and scrapers call the Kubernetes API. Scrapers use it to discover
-            // targets.
+            // Nodes with a log ask the Kubernetes API whether they are scaled in. Scrapers use it
+            // to discover targets.
             let component = &pod.labels["app.kubernetes.io/component"];
-            let token = component == "ingester" || component == "scraper";
+            let token = component == "ingester" || component == "meta" || component == "scraper";
             ensure!(
                 pod.spec["automountServiceAccountToken"] == token,
                 "{name}: automountServiceAccountToken"

@@ -194,11 +194,13 @@ fn an_upgrade_that_would_lose_nodes_is_refused() -> Result<()> {
             None,
         ),
         (&[meta, ingester], "cluster", "ingester.replicas=6", None),
+        (&[meta, ingester], "cluster", "meta.replicas=5", None),
+        (&[meta, ingester], "cluster", "meta.replicas=1", None),
         (
             &[meta, ingester],
             "cluster",
-            "meta.replicas=5",
-            Some("meta.replicas is 5, and 3 meta nodes run"),
+            "meta.replicas=1,ingester.drain.enabled=false",
+            Some("meta.replicas is 1, and 3 meta nodes run"),
         ),
         (
             &[meta, ingester],

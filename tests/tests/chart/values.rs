@@ -140,11 +140,6 @@ fn values_that_cannot_work_are_refused() -> Result<()> {
             &["Kubernetes v1.30.0 gives pods no label", "statefulSets"],
         ),
         (
-            "cluster",
-            "meta.rebuild=true",
-            &["meta.rebuild is true", "set meta.replicas to 1"],
-        ),
-        (
             "cluster-zones",
             "ingester.zones.list[0].name=b",
             &["two zones of the name \"b\""],

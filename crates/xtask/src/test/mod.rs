@@ -8,6 +8,8 @@ mod runner;
 mod targets;
 mod tier;
 
+use std::process::Command;
+
 use anyhow::{Result, ensure};
 
 use self::programs::Program;
@@ -15,6 +17,7 @@ use self::runner::{Run, Tally};
 use self::targets::Target;
 use self::tier::Tier;
 use crate::cargo::{self, Profile};
+use crate::paths;
 use crate::progress::{say, show};
 use crate::tools::{self, Tool};
 
@@ -33,6 +36,10 @@ pub struct Args {
     /// Run this tier instead of the quick one. Can be repeated
     #[arg(long, value_enum)]
     tier: Vec<Tier>,
+    /// Test the chart on the cluster that KUBECONFIG names, instead. Add `-- --help` for its
+    /// options
+    #[arg(long, conflicts_with_all = ["names", "package", "all", "tier"])]
+    kubernetes: bool,
     /// Passed on to the test programs, e.g. `-- --no-capture`
     #[arg(last = true)]
     options: Vec<String>,
@@ -74,6 +81,16 @@ impl Args {
 
 /// Sets up, builds and runs the selected tests.
 pub fn run(args: &Args) -> Result<()> {
+    if args.kubernetes {
+        let script = paths::root().join("tests/kubernetes/heal.py");
+        return show(
+            Command::new("python3")
+                .arg("-B")
+                .arg(script)
+                .args(&args.options),
+        );
+    }
+
     let targets = args.targets()?;
     ensure!(!targets.is_empty(), NO_TEST);
 
