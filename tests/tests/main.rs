@@ -13,6 +13,7 @@ mod cut_off;
 mod delivery;
 mod demo;
 mod flush;
+mod guards;
 mod jaeger_zipkin;
 mod layering;
 mod limits;

@@ -143,3 +143,32 @@ async fn a_node_of_another_authority_cannot_join_and_says_why() -> Result<()> {
     ensure!(guarded.nodes.found().await? == [0; 3]);
     guarded.nodes.stop().await
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn renewed_files_are_used_without_a_restart() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let (old, new) = (Authority::new("old")?, Authority::new("new")?);
+    let mounted = old.issue(dir.path(), &old)?;
+    let renewed = new.issue(dir.path(), &new)?;
+    let mut nodes = Nodes::start(&mounted.flags()).await?;
+
+    // A certificate without its key is half a renewal, so the old pair stays.
+    let elsewhere = tempfile::tempdir()?;
+    let member = old.issue(elsewhere.path(), &old)?;
+    std::fs::copy(&renewed.cert, &mounted.cert)?;
+    identify(&member, &nodes.meta.grpc(), true).await?;
+    nodes.meta.says(&["the earlier TLS files stay"]).await?;
+
+    std::fs::copy(&renewed.key, &mounted.key)?;
+    std::fs::copy(&renewed.ca, &mounted.ca)?;
+    identify(&renewed, &nodes.meta.grpc(), true).await?;
+    refused(&member, &nodes.meta.grpc(), true).await?;
+
+    // The restarted ingester knows only the new authority. The others must call it with that.
+    nodes.ingester.stop().await?;
+    nodes.ingester.restart()?;
+    nodes.ingester.ready().await?;
+    let mut generator = Generator::new(seed::draw("tls"), 0, Generator::now());
+    nodes.write(&mut generator, 10).await?;
+    nodes.stop().await
+}

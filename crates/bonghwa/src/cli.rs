@@ -263,6 +263,9 @@ pub fn run(cli: Cli) -> Result<()> {
                     .map_err(anyhow::Error::msg)?;
                 anyhow::ensure!(problems.is_empty(), "{}", problems.join("\n"));
             }
+            for warning in config.warnings() {
+                eprintln!("warning: {warning}");
+            }
             println!("the configuration is good");
             Ok(())
         }

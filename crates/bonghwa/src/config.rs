@@ -1,8 +1,10 @@
 //! The configuration: one section per role, every key with its default.
 
+mod announce;
 mod compaction;
 mod limits;
 mod load;
+mod memory;
 mod metrics;
 mod query;
 mod ruler;
@@ -13,17 +15,20 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use bonghwa_block::CacheOptions;
+use bonghwa_compactor::CompactorOptions;
 use bonghwa_distributor::{MaxAge, ReplicaOptions};
 use bonghwa_ingester::IngesterOptions;
 use bonghwa_meta::{ControlOptions, MetaOptions, PlacementOptions};
 use bonghwa_protocol::TlsFiles;
 use bonghwa_query::EngineOptions;
-use bonghwa_replog::HostOptions;
+use bonghwa_replog::{HostOptions, StoreOptions};
+use bonghwa_scraper::ScraperOptions;
 use serde::{Deserialize, Serialize};
 
 pub use compaction::{Compaction, Keep};
 pub use limits::Limits;
 pub use load::load;
+pub use memory::{Budget, Memory};
 pub use metrics::Metrics;
 pub use query::Query;
 pub use ruler::Ruler;
@@ -31,7 +36,7 @@ pub use scrape::Scrape;
 
 use crate::roles::Roles;
 use crate::tenancy::Tenancy;
-use crate::units::{Size, Time};
+use crate::units::{AutoSize, Size, Time};
 
 /// Everything that can be configured. `bonghwa config show` prints it with its values.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -80,6 +85,10 @@ pub struct Config {
     pub external_url: String,
     /// The address of Grafana, for links to Explore.
     pub grafana_url: String,
+    /// The host names by which callers may reach this node, such as `bonghwa.example.com` or
+    /// `*.svc`. Addresses, `localhost` and the host of `external_url` are always allowed. Empty:
+    /// any name.
+    pub allowed_hosts: Vec<String>,
     /// With `multi`, the header `X-Scope-OrgID` names the tenant. With `single`, it is ignored:
     /// writes go to the tenant `default`, and queries read all tenants.
     pub tenancy: Tenancy,
@@ -95,6 +104,8 @@ pub struct Config {
     pub auth: Auth,
     /// Heartbeats and timeouts for detecting failed nodes.
     pub cluster: Cluster,
+    /// The [memory budget](memory.md), from which all sizes with the value `auto` take a share.
+    pub memory: Memory,
     /// Limits and options for incoming write requests.
     pub distributor: Distributor,
     /// How much recent data ingesters hold in memory, and when they flush it to blocks.
@@ -107,7 +118,7 @@ pub struct Config {
     pub metrics: Metrics,
     /// Compaction, which merges small blocks into larger ones.
     pub compactor: Compaction,
-    /// How long data is kept. The compactor deletes older data.
+    /// [How long and how much](retention.md) data is kept. The compactor deletes the rest.
     pub retention: Keep,
     /// Scraping of Prometheus targets.
     pub scrape: Scrape,
@@ -192,12 +203,15 @@ pub struct Cluster {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Distributor {
-    /// Maximum size of a request body as sent. A larger request gets status 413.
-    pub max_body_bytes: Size,
+    /// Maximum size of a request body as sent. A larger request gets status 413. `auto`: at most
+    /// 64MiB.
+    pub max_body_bytes: AutoSize,
     /// Maximum size of a request body after decompression. A larger request gets status 413.
-    pub max_decompressed_bytes: Size,
-    /// Maximum total size of the request bodies in memory. Further requests get status 503.
-    pub max_inflight_bytes: Size,
+    /// `auto`: at most 64MiB.
+    pub max_decompressed_bytes: AutoSize,
+    /// Maximum total size of the request bodies in memory. Further requests get status 503. An
+    /// eighth more is kept for tenants that hold little. `auto`: at most 256MiB.
+    pub max_inflight_bytes: AutoSize,
     /// Time limit for receiving a request body. Each chunk must arrive within a tenth of this time.
     /// A slower request gets status 503.
     pub body_timeout: Time,
@@ -235,13 +249,14 @@ pub struct Ingester {
     /// Number of partitions per signal that have an ingester as their home node. Only meta nodes
     /// use this setting.
     pub partitions_per_signal: usize,
-    /// A partition is flushed when its head (its unflushed data) uses this much memory.
-    pub flush_bytes: Size,
+    /// A partition is flushed when its head (its unflushed data) uses this much memory. `auto`: a
+    /// quarter of `head_bytes`, and at most 64MiB.
+    pub flush_bytes: AutoSize,
     /// A partition is flushed when its oldest record is this old.
     pub flush_age: Time,
     /// Memory limit for the heads (unflushed data) of all partitions. One head may use half of it.
-    /// Above the limit, clients are asked to retry later.
-    pub head_bytes: Size,
+    /// Above the limit, clients are asked to retry later. `auto`: at most 256MiB.
+    pub head_bytes: AutoSize,
     /// How long flushed records stay in memory for queries that started before the flush. They are
     /// dropped earlier if the heads use over a quarter of `head_bytes`. The affected queries then
     /// restart.
@@ -286,12 +301,14 @@ impl Default for Config {
             pages_listen: String::new(),
             external_url: String::new(),
             grafana_url: String::new(),
+            allowed_hosts: Vec::new(),
             tenancy: Tenancy::Multi,
             object_store: String::new(),
             s3: S3::default(),
             tls: Tls::default(),
             auth: Auth::default(),
             cluster: Cluster::default(),
+            memory: Memory::default(),
             distributor: Distributor::default(),
             ingester: Ingester::default(),
             limits: Limits::default(),
@@ -324,9 +341,9 @@ impl Default for Distributor {
     fn default() -> Self {
         let options = bonghwa_distributor::Options::default();
         Distributor {
-            max_body_bytes: Size(options.max_body_bytes),
-            max_decompressed_bytes: Size(options.max_decompressed_bytes),
-            max_inflight_bytes: Size(options.max_inflight_bytes),
+            max_body_bytes: AutoSize(None),
+            max_decompressed_bytes: AutoSize(None),
+            max_inflight_bytes: AutoSize(None),
             body_timeout: Time(options.body_timeout),
             max_connection_age: Time(std::time::Duration::from_secs(120)),
             allowed_origins: Vec::new(),
@@ -349,9 +366,9 @@ impl Default for Ingester {
         let options = IngesterOptions::default();
         Ingester {
             partitions_per_signal: 1,
-            flush_bytes: Size(options.flush_bytes),
+            flush_bytes: AutoSize(None),
             flush_age: Time(options.flush_age),
-            head_bytes: Size(options.head_bytes),
+            head_bytes: AutoSize(None),
             grace: Time(options.grace),
         }
     }
@@ -419,6 +436,14 @@ impl Config {
         }
     }
 
+    /// Returns the options of the log's store.
+    pub fn store_options(&self) -> StoreOptions {
+        StoreOptions {
+            tail_cache_bytes: self.budget().log_cache,
+            ..StoreOptions::default()
+        }
+    }
+
     /// Meta's options with these nodes in its group.
     pub fn meta_options(&self, members: BTreeMap<u64, String>) -> MetaOptions {
         let placement = PlacementOptions {
@@ -468,9 +493,10 @@ impl Config {
     pub fn distributor_options(&self) -> bonghwa_distributor::Options {
         let mut options = bonghwa_distributor::Options::default();
         let section = &self.distributor;
-        options.max_body_bytes = section.max_body_bytes.0;
-        options.max_decompressed_bytes = section.max_decompressed_bytes.0;
-        options.max_inflight_bytes = section.max_inflight_bytes.0;
+        let budget = self.budget();
+        options.max_body_bytes = budget.body;
+        options.max_decompressed_bytes = budget.decompressed_body;
+        options.max_inflight_bytes = budget.requests;
         options.body_timeout = section.body_timeout.0;
         options.decode.attributes.count = section.max_attributes;
         options.decode.labels.count = section.max_attributes;
@@ -503,10 +529,11 @@ impl Config {
 
     /// Returns the ingester's options.
     pub fn ingester_options(&self) -> IngesterOptions {
+        let budget = self.budget();
         IngesterOptions {
-            flush_bytes: self.ingester.flush_bytes.0,
+            flush_bytes: budget.flush,
             flush_age: self.ingester.flush_age.0,
-            head_bytes: self.ingester.head_bytes.0,
+            head_bytes: budget.heads,
             grace: self.ingester.grace.0,
             ..IngesterOptions::default()
         }
@@ -516,15 +543,26 @@ impl Config {
     pub fn engine_options(&self) -> EngineOptions {
         EngineOptions {
             metrics: self.metrics.options(),
-            ..self.query.options()
+            ..self.query.options(&self.budget())
         }
+    }
+
+    /// Returns the compactor's options.
+    pub fn compactor_options(&self) -> CompactorOptions {
+        self.compactor.options(&self.retention, &self.budget())
+    }
+
+    /// Returns the scraper's options. Fails if `scrape.tenant` is invalid.
+    pub fn scraper_options(&self) -> Result<ScraperOptions, String> {
+        self.scrape
+            .options(self.cluster.unreachable_after.0, &self.budget())
     }
 
     /// Returns the sizes and the directory of the block cache.
     pub fn cache_options(&self) -> CacheOptions {
         let directory = &self.query.cache_dir;
         CacheOptions {
-            memory_bytes: self.query.cache_memory_bytes.0,
+            memory_bytes: self.budget().block_cache,
             disk_bytes: self.query.cache_disk_bytes.0,
             directory: if directory.as_os_str().is_empty() {
                 self.data_dir.join("cache")
@@ -551,7 +589,24 @@ impl Config {
                 *secret = "<hidden>".into();
             }
         }
-        serde_yaml_ng::to_string(&shown).unwrap_or_else(|e| format!("# cannot be shown: {e}\n"))
+        let yaml = serde_yaml_ng::to_value(&shown).and_then(|mut all| {
+            hide_secrets_in_urls(&mut all);
+            serde_yaml_ng::to_string(&all)
+        });
+        yaml.unwrap_or_else(|e| format!("# cannot be shown: {e}\n"))
+    }
+}
+
+/// Visits all values, so that a new key with a URL cannot be forgotten.
+fn hide_secrets_in_urls(value: &mut serde_yaml_ng::Value) {
+    use serde_yaml_ng::Value;
+    match value {
+        Value::String(url) if url.contains("://") && !url.starts_with("file:") => {
+            *url = bonghwa_promconfig::shown_url(url);
+        }
+        Value::Sequence(items) => items.iter_mut().for_each(hide_secrets_in_urls),
+        Value::Mapping(keys) => keys.values_mut().for_each(hide_secrets_in_urls),
+        _ => {}
     }
 }
 

@@ -8,15 +8,23 @@
 //!
 //! A copied or restored disk is refused. A second stateless node with the same name is not.
 
-use std::fs::File;
+use std::collections::BTreeMap;
+use std::fs::{File, TryLockError};
 use std::io::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 use bonghwa_cluster::{node_id, seam};
+use parking_lot::Mutex;
 
 use crate::config::Config;
 use crate::storage;
+
+/// The number of unfinished starts whose incarnations are kept.
+const MAX_UNFINISHED: usize = 1_000;
+
+/// The data directories that this process has locked. The locks last until it ends.
+static LOCKED: Mutex<BTreeMap<PathBuf, File>> = Mutex::new(BTreeMap::new());
 
 /// Who this node is in the cluster.
 #[derive(Clone, Debug)]
@@ -45,8 +53,7 @@ impl Identity {
 
     /// Reads the identity from the data directory, and stores a new incarnation there.
     pub fn of_disk(config: &Config) -> Result<Self> {
-        storage::create_directory(&config.data_dir)
-            .with_context(|| format!("data_dir: creating {}", config.data_dir.display()))?;
+        lock_data_dir(config)?;
         let name = remembered_name(config)?;
         let path = config.data_dir.join("node-incarnation");
         let previous = incarnations(&path)?;
@@ -70,12 +77,37 @@ impl Identity {
 
     fn write(&self, path: &Path, with_previous: bool) -> Result<()> {
         let mut text = format!("{:x}\n", self.incarnation);
-        // Each unfinished start adds an incarnation. Keeping the last few is enough.
-        for previous in self.previous.iter().take(8).filter(|_| with_previous) {
+        // Each unfinished start adds an incarnation. The oldest is the last one that was
+        // registered for certain, so it always stays.
+        let unfinished = self.previous.iter().take(MAX_UNFINISHED);
+        let oldest = self.previous.iter().skip(MAX_UNFINISHED).next_back();
+        for previous in unfinished.chain(oldest).filter(|_| with_previous) {
             text += &format!("{previous:x}\n");
         }
         remember(&text, path).with_context(|| format!("writing {}", path.display()))
     }
+}
+
+/// Creates the data directory and locks it. Call this before any change to the directory.
+pub fn lock_data_dir(config: &Config) -> Result<()> {
+    let directory = &config.data_dir;
+    let shown = directory.display();
+    let mut locked = LOCKED.lock();
+    if locked.contains_key(directory) {
+        return Ok(());
+    }
+    storage::create_directory(directory).with_context(|| format!("data_dir: creating {shown}"))?;
+    // The directory itself is locked, because a new file would need space on a full disk.
+    let file = File::open(directory).with_context(|| format!("data_dir: opening {shown}"))?;
+    match file.try_lock() {
+        Ok(()) => drop(locked.insert(directory.clone(), file)),
+        Err(TryLockError::WouldBlock) => bail!(
+            "data_dir is {shown}, and another process uses it: stop that process, or use another directory"
+        ),
+        // NFS cannot lock a directory. The log's own lock still refuses a second process.
+        Err(TryLockError::Error(error)) => tracing::debug!(%error, "data_dir is not locked"),
+    }
+    Ok(())
 }
 
 fn incarnations(path: &Path) -> Result<Vec<u64>> {
@@ -189,6 +221,17 @@ mod tests {
         };
         assert_eq!(remembered_name(&named).unwrap(), "third");
         assert_eq!(remembered_name(&config(dir.path())).unwrap(), "third");
+    }
+
+    #[test]
+    fn no_number_of_failed_starts_forgets_the_registered_incarnation() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("node-incarnation");
+        std::fs::write(&path, "1\n".repeat(MAX_UNFINISHED) + "abc\n").unwrap();
+        for _ in 0..3 {
+            let previous = Identity::of_disk(&config(dir.path())).unwrap().previous;
+            assert_eq!(previous[MAX_UNFINISHED..], [0xabc]);
+        }
     }
 
     #[test]

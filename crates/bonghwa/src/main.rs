@@ -1,5 +1,9 @@
 //! `bonghwa`: one binary, all roles.
 
+// This module comes first, because its macros apply to the modules after it.
+#[macro_use]
+mod output;
+
 mod auth;
 mod cli;
 mod commands;
@@ -10,6 +14,7 @@ mod identity;
 mod limits;
 mod listen;
 mod membership;
+mod memory;
 mod node;
 mod overrides;
 mod pages;

@@ -48,8 +48,6 @@ struct Sender {
 pub fn start(options: &config::Telemetry) -> Result<SelfTelemetry> {
     let filter = EnvFilter::try_new(&options.log)
         .with_context(|| format!("telemetry.log: {:?} is no filter", options.log))?;
-    // Only this log target shows why tonic refused a client's certificate.
-    let filter = filter.add_directive("tonic::transport::server::io_stream=debug".parse()?);
     let stderr = fmt::layer()
         .with_writer(std::io::stderr)
         .with_ansi(std::io::stderr().is_terminal())
@@ -165,6 +163,7 @@ async fn post(client: &reqwest::Client, url: &str, token: &str, body: Vec<u8>) {
     } else {
         request.bearer_auth(token)
     };
+    let url = bonghwa_promconfig::shown_url(url);
     match request.body(body).send().await {
         Ok(response) if response.status().is_success() => {}
         // Log at debug level. A warning would be exported too, fail again, and cause another
@@ -172,7 +171,9 @@ async fn post(client: &reqwest::Client, url: &str, token: &str, body: Vec<u8>) {
         Ok(response) => {
             tracing::debug!(url, status = %response.status(), "own telemetry was refused")
         }
-        Err(error) => tracing::debug!(url, %error, "own telemetry was not sent"),
+        Err(error) => {
+            tracing::debug!(url, error = %error.without_url(), "own telemetry was not sent")
+        }
     }
 }
 

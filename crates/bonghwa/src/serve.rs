@@ -44,18 +44,8 @@ pub async fn serve(config: Config) -> Result<()> {
     let telemetry = selfotel::start(&config.telemetry)?;
     let roles = config.roles()?;
     let (remote, tls) = node::remote_options(&config)?;
-    let gate = Gate::open(&config.auth, config.tenancy)?;
-    let others_reach = !config
-        .grpc_listen
-        .parse::<SocketAddr>()
-        .is_ok_and(|address| address.ip().is_loopback());
-    if config.auth.enabled && tls.is_none() && others_reach {
-        tracing::warn!(
-            "auth is on, but anybody who reaches grpc_listen, {}, is taken for a node of the cluster: set tls.cert, \
-             tls.key and tls.ca, or let only nodes reach it",
-            config.grpc_listen
-        );
-    }
+    let gate = Gate::open(&config)?;
+    config.announce()?;
     let (stop, stopped) = watch::channel(false);
     let (public, origins) = (Listeners::new(stopped), &config.distributor.allowed_origins);
     let (hang_up, hung_up) = watch::channel(false);
@@ -119,6 +109,7 @@ pub async fn serve(config: Config) -> Result<()> {
         }
     };
     tracing::info!(took = ?started.elapsed(), "all roles are open");
+    let _memory = crate::memory::watch(&config, node.data.as_ref(), node.receiver.clone())?;
 
     let mut router = pages::router(node.clone(), &config).fallback(not_found);
     router = router.merge(prometheus::router(node.clone(), &config));
@@ -243,10 +234,6 @@ fn listen_grpc(
     mut hung_up: watch::Receiver<bool>,
 ) -> Result<seam::Task> {
     tracing::info!(listener = "grpc", address = %listener.local_addr()?, tls = tls.is_some(), "listening");
-    let mut server = bonghwa_protocol::server();
-    if let Some(tls) = tls {
-        server = server.tls_config(tls.config()).context("tls")?;
-    }
     let until = async move {
         // The sender lives as long as `serve`.
         let _ = hung_up.wait_for(|hung_up| *hung_up).await;
@@ -254,10 +241,19 @@ fn listen_grpc(
     // Without `TCP_NODELAY`, a small response waits 40 ms for the peer's delayed ACK.
     let connections = without_silent(TcpIncoming::from(listener).with_nodelay(Some(true)));
     Ok(seam::spawn(async move {
-        let served = server
-            .add_routes(routes)
-            .serve_with_incoming_shutdown(connections, until)
-            .await;
+        let server = bonghwa_protocol::server().add_routes(routes);
+        let served = match tls {
+            Some(tls) => {
+                server
+                    .serve_with_incoming_shutdown(tls.accept(connections), until)
+                    .await
+            }
+            None => {
+                server
+                    .serve_with_incoming_shutdown(connections, until)
+                    .await
+            }
+        };
         if let Err(error) = served {
             tracing::error!(listener = "grpc", %error, "the listener ended");
         }

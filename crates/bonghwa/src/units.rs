@@ -6,7 +6,8 @@ use std::time::Duration;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-const SIZES: [(&str, u64); 4] = [
+const SIZES: [(&str, u64); 5] = [
+    ("TiB", 1 << 40),
     ("GiB", 1 << 30),
     ("MiB", 1 << 20),
     ("KiB", 1 << 10),
@@ -20,11 +21,22 @@ const TIMES: [(&str, u64); 5] = [
     ("d", 86_400_000),
 ];
 
+/// Units that are read, but shown as days. A month has 30 days, and a year has 365.
+const LONG_TIMES: [(&str, u64); 3] = [
+    ("w", 7 * 86_400_000),
+    ("mo", 30 * 86_400_000),
+    ("y", 365 * 86_400_000),
+];
+
+/// A size that is either set, or `auto`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct AutoSize(pub Option<usize>);
+
 /// A number of bytes: `67108864` or `64MiB`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Size(pub usize);
 
-/// A length of time: `500ms`, `30s`, `5m`, `1h`, `7d`.
+/// A length of time: `500ms`, `30s`, `5m`, `1h`, `7d`, `2w`, `13mo`, `1y`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Time(pub Duration);
 
@@ -69,24 +81,45 @@ pub fn parse_size(text: &str) -> Result<Size, String> {
         usize::try_from(n.checked_mul(scale)?).ok()
     });
     parsed.map(Size).ok_or_else(|| {
-        format!("{text:?} is no size: write a number of bytes, or one with KiB, MiB or GiB")
+        format!("{text:?} is no size: write a number of bytes, or one with KiB, MiB, GiB or TiB")
     })
 }
 
 /// Reads a length of time.
 pub fn parse_time(text: &str) -> Result<Time, String> {
+    let mut units = TIMES.iter().chain(&LONG_TIMES);
     let parsed =
-        split(text).and_then(|(n, unit)| n.checked_mul(TIMES.iter().find(|(u, _)| *u == unit)?.1));
+        split(text).and_then(|(n, unit)| n.checked_mul(units.find(|(u, _)| *u == unit)?.1));
     parsed
         .map(|ms| Time(Duration::from_millis(ms)))
         .ok_or_else(|| {
-            format!("{text:?} is no length of time: write a number with ms, s, m, h or d")
+            format!("{text:?} is no length of time: write a number with ms, s, m, h, d, w, mo or y")
         })
 }
 
 impl Serialize for Size {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self)
+    }
+}
+
+impl Serialize for AutoSize {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.0 {
+            Some(bytes) => Size(bytes).serialize(serializer),
+            None => serializer.serialize_str("auto"),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for AutoSize {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let size = match Text::deserialize(deserializer)? {
+            Text::Text(text) if text == "auto" => return Ok(AutoSize(None)),
+            Text::Text(text) => parse_size(&text),
+            Text::Number(n) => parse_size(&n.to_string()),
+        };
+        Ok(AutoSize(Some(size.map_err(D::Error::custom)?.0)))
     }
 }
 
@@ -144,6 +177,9 @@ mod tests {
         ] {
             assert_eq!(parse_time(text), Ok(Time(Duration::from_millis(ms))));
             assert_eq!(Time(Duration::from_millis(ms)).to_string(), text);
+        }
+        for (text, days) in [("2w", "14d"), ("13mo", "390d"), ("1y", "365d")] {
+            assert_eq!(parse_time(text), parse_time(days));
         }
         assert!(
             parse_size("64MB").is_err() && parse_time("5").is_err() && parse_time("m").is_err()

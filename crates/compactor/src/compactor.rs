@@ -10,6 +10,7 @@ use tokio::sync::Mutex;
 use crate::job::Worker;
 use crate::lease::Commands;
 use crate::options::nanos;
+use crate::retention::{history, size};
 use crate::scrub::Scrub;
 use crate::{
     CompactorError, CompactorOptions, Job, RunReport, Storage, deletes, garbage, metrics, plan,
@@ -24,6 +25,8 @@ pub struct Compactor {
     commands: Commands,
     storage: Storage,
     options: CompactorOptions,
+    /// Whether the catalog had blocks when this compactor started.
+    had_blocks: bool,
     /// Locked during a run.
     running: Mutex<Running>,
 }
@@ -47,6 +50,7 @@ impl Compactor {
         options.check()?;
         let commands = Commands { meta, view, node };
         Ok(Arc::new(Compactor {
+            had_blocks: commands.view.current().block_count() > 0,
             commands,
             storage,
             options,
@@ -81,19 +85,24 @@ impl Compactor {
     pub async fn run_once(&self, now: i64) -> RunReport {
         let mut running = self.running.lock().await;
         let mut report = RunReport::default();
+        let in_force = CompactorOptions {
+            retention: history::in_force(&self.commands, &self.options, self.had_blocks, now).await,
+            ..self.options.clone()
+        };
         for _ in 0..ROUNDS {
-            let jobs = plan(&self.commands.view.current(), &self.options, now);
+            let jobs = plan(&self.commands.view.current(), &in_force, now);
             metrics::PLANNED.set(jobs.len() as i64);
             if jobs.is_empty() {
                 break;
             }
-            let done = self.round(jobs, now).await;
+            let done = self.round(jobs, &in_force, now).await;
             let went_on = done.jobs > 0;
             report.add(done);
             if !went_on {
                 break;
             }
         }
+        self.limit_size(&in_force, now, &mut report).await;
         let (commands, storage, options) = (&self.commands, &self.storage, &self.options);
         let closed = deletes::close(commands).await;
         report.deletes_closed = counted(&mut report, "closing deletes", closed);
@@ -113,11 +122,23 @@ impl Compactor {
         report
     }
 
-    async fn round(&self, jobs: Vec<Job>, now: i64) -> RunReport {
+    /// Applies the retention by size. It comes after the merges, because they shrink the blocks.
+    async fn limit_size(&self, options: &CompactorOptions, now: i64, report: &mut RunReport) {
+        let jobs = size::over_limit(&self.commands.view.current(), options);
+        report.add(self.round(jobs, options, now).await);
+        match size::short_of_space(&self.commands.view.current(), &self.storage, options).await {
+            Ok(jobs) => report.add(self.round(jobs, options, now).await),
+            Err(error) => {
+                counted(report, "keeping space free", Err(error));
+            }
+        }
+    }
+
+    async fn round(&self, jobs: Vec<Job>, options: &CompactorOptions, now: i64) -> RunReport {
         let worker = Worker {
             commands: &self.commands,
             storage: &self.storage,
-            options: &self.options,
+            options,
             now,
         };
         let running = jobs.into_iter().map(|job| {

@@ -7,6 +7,26 @@ use bonghwa_protocol::RpcError;
 /// Why a compaction failed. No data is lost: the input blocks stay, and the next run retries.
 #[derive(Debug, thiserror::Error)]
 pub enum CompactorError {
+    /// The free space of the store's disk is unknown.
+    #[error("the free space of {path} cannot be read: {source}")]
+    FreeSpace {
+        /// The directory of the store.
+        path: String,
+        /// The error from the operating system.
+        source: std::io::Error,
+    },
+    /// Even an empty store would not leave the wanted free space.
+    #[error(
+        "retention.min_free_bytes is {wanted}, but {free} bytes are free and all blocks have only {stored}, so none is removed: lower it, or free the disk"
+    )]
+    NoSpaceToGain {
+        /// The bytes that should be free.
+        wanted: u64,
+        /// The bytes that are free.
+        free: u64,
+        /// The bytes of all blocks.
+        stored: u64,
+    },
     /// A block could not be read or written.
     #[error(transparent)]
     Block(#[from] BlockError),

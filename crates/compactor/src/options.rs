@@ -37,6 +37,8 @@ pub struct CompactorOptions {
     pub scrub_period: Duration,
     /// How long rows are kept.
     pub retention: Retention,
+    /// How long a replaced retention setting still keeps its rows.
+    pub undo_period: Duration,
     /// How blocks are written.
     pub write: WriteOptions,
 }
@@ -57,6 +59,7 @@ impl Default for CompactorOptions {
             orphan_interval: hours(1),
             scrub_period: hours(7 * 24),
             retention: Retention::default(),
+            undo_period: Duration::ZERO,
             write: WriteOptions::default(),
         }
     }

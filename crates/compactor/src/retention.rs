@@ -1,4 +1,8 @@
-//! How long rows are kept.
+//! How long rows are kept. [`size`] limits the bytes of all blocks. [`history`] delays a stricter
+//! setting, so that a mistake can be undone.
+
+pub(crate) mod history;
+pub(crate) mod size;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +16,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::options::nanos;
 
 /// How long rows are kept, by signal and tenant. Logs can also have rules per stream.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Retention {
     /// The retention for tenants without an override.
     pub default: SignalRetention,
@@ -20,11 +24,17 @@ pub struct Retention {
     pub tenants: BTreeMap<String, SignalRetention>,
     /// Overrides for selected log records.
     pub streams: Vec<StreamRetention>,
+    /// The limit for the bytes of all blocks.
+    pub max_bytes: Option<u64>,
+    /// The bytes to keep free on the disk of a store in a directory.
+    pub min_free_bytes: Option<u64>,
+    /// Settings that were replaced a short time ago. Whatever one of them keeps is kept.
+    pub earlier: Vec<Retention>,
 }
 
 /// How long the rows of each signal are kept. `None` means the default in an override, and forever
 /// otherwise.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct SignalRetention {
     /// How long log records are kept.
     pub logs: Option<Duration>,
@@ -45,7 +55,7 @@ impl SignalRetention {
 }
 
 /// How long certain log records are kept, longer or shorter than the others.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct StreamRetention {
     /// The tenant, or `None` for all tenants.
     pub tenant: Option<String>,
@@ -119,12 +129,47 @@ impl Retention {
     pub fn longest(&self, tenant: &str, signal: Signal) -> Option<i64> {
         let general = self.general(tenant, signal)?;
         let streams = self.streams(tenant, signal).map(|s| s.keep);
-        streams.chain([general]).max().map(nanos)
+        let own = nanos(streams.fold(general, Duration::max));
+        self.earlier.iter().try_fold(own, |longest, earlier| {
+            Some(longest.max(earlier.longest(tenant, signal)?))
+        })
     }
 
-    /// Returns the rules that remove only some rows of a block. They include the general rule only
-    /// if some streams are kept longer.
+    /// Returns the most lenient `max_bytes` of this setting and the earlier ones.
+    fn max_bytes(&self) -> Option<u64> {
+        let mut earlier = self.earlier.iter();
+        earlier.try_fold(self.max_bytes?, |most, one| Some(most.max(one.max_bytes?)))
+    }
+
+    /// Returns the most lenient `min_free_bytes` of this setting and the earlier ones.
+    fn min_free_bytes(&self) -> Option<u64> {
+        let earlier = self.earlier.iter().map(|one| one.min_free_bytes);
+        earlier.fold(self.min_free_bytes, Option::min)
+    }
+
+    /// Returns the rules that remove only some rows of a block.
     pub(crate) fn rules(&self, tenant: &str, signal: Signal) -> Vec<Rule> {
+        let own = self.own_rules(tenant, signal);
+        let fingerprint = |rule: &Rule| rule.fingerprint;
+        let agrees = |earlier: &Retention| {
+            let rules = earlier.own_rules(tenant, signal);
+            rules
+                .iter()
+                .map(fingerprint)
+                .eq(own.iter().map(fingerprint))
+        };
+        if self.earlier.iter().all(agrees) {
+            return own;
+        }
+        // Only the rows that are past the longest retention have expired under every setting.
+        let longest = self
+            .longest(tenant, signal)
+            .map(|keep| Duration::from_nanos(keep as u64));
+        Vec::from_iter(longest.map(|keep| Rule::new(keep, v1::Selector::default(), Vec::new())))
+    }
+
+    /// Returns the rules of this setting, without regard to earlier ones.
+    fn own_rules(&self, tenant: &str, signal: Signal) -> Vec<Rule> {
         let streams: Vec<&StreamRetention> = self.streams(tenant, signal).collect();
         let longer = |keep: Duration| -> Vec<v1::Selector> {
             streams
@@ -184,6 +229,7 @@ mod tests {
                 },
             )]),
             streams: vec![stream(Some("b"), "audit", 365), stream(None, "chatty", 1)],
+            ..Default::default()
         };
         for (tenant, signal, expected) in [
             ("a", Signal::Logs, Some(3)),
@@ -199,6 +245,37 @@ mod tests {
                 "{tenant} {signal}"
             );
         }
+    }
+
+    #[test]
+    fn whatever_an_earlier_setting_keeps_is_kept() {
+        let setting = |logs: u64, streams, max_bytes, min_free_bytes| Retention {
+            default: SignalRetention {
+                logs: Some(days(logs)),
+                traces: Some(days(7)),
+                metrics: None,
+            },
+            streams,
+            max_bytes,
+            min_free_bytes,
+            ..Default::default()
+        };
+        let mut now = setting(3, vec![stream(None, "chatty", 1)], Some(10), Some(9));
+        now.earlier = vec![setting(30, vec![], Some(50), Some(5))];
+        let kept = |now: &Retention, signal| {
+            Vec::from_iter(
+                now.rules("a", signal)
+                    .iter()
+                    .map(|rule| rule.keep / nanos(days(1))),
+            )
+        };
+        assert_eq!(kept(&now, Signal::Logs), [30]);
+        assert_eq!(kept(&now, Signal::Traces), [7]);
+        assert_eq!((now.max_bytes(), now.min_free_bytes()), (Some(50), Some(5)));
+
+        now.earlier.push(Retention::default());
+        assert!(kept(&now, Signal::Logs).is_empty() && now.longest("a", Signal::Logs).is_none());
+        assert_eq!((now.max_bytes(), now.min_free_bytes()), (None, None));
     }
 
     #[test]

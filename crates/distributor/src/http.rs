@@ -136,9 +136,9 @@ pub(crate) fn describe(error: &ReceiveError) -> (StatusCode, Option<Duration>, S
     let again = Some(Duration::from_secs(1));
     let (status, retry_after) = match error {
         ReceiveError::Body(BodyError::TooLarge { .. }) => (StatusCode::PAYLOAD_TOO_LARGE, None),
-        ReceiveError::Body(BodyError::Overloaded | BodyError::Slow(_)) => {
-            (StatusCode::SERVICE_UNAVAILABLE, again)
-        }
+        ReceiveError::Body(
+            BodyError::Overloaded { .. } | BodyError::ShortOfMemory | BodyError::Slow(_),
+        ) => (StatusCode::SERVICE_UNAVAILABLE, again),
         ReceiveError::Body(BodyError::Broken(_)) | ReceiveError::Empty | ReceiveError::Frame(_) => {
             (StatusCode::BAD_REQUEST, None)
         }

@@ -6,6 +6,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bonghwa_cluster::seam::Instant;
@@ -15,7 +16,7 @@ use bonghwa_model::{Signal, TenantId, TenantLabels};
 use bonghwa_protocol::v1::TenantRates;
 use bonghwa_protocol::{BatchId, EncodedBatch, MetaClient, RpcError, RpcErrorKind};
 use bonghwa_ring::ShardWidthOptions;
-use bonghwa_wire::compress::{Encoding, decompress};
+use bonghwa_wire::compress::Encoding;
 use bonghwa_wire::remote_write::{self, Received, Version, Written};
 use bonghwa_wire::{DecodeOptions, Decoded, Format, WireError, heartbeat, span_metrics};
 use bytes::Bytes;
@@ -24,7 +25,7 @@ use tokio::sync::Semaphore;
 use xxhash_rust::xxh3::{Xxh3, xxh3_128_with_seed};
 
 use crate::active::ActiveSeries;
-use crate::body::{BodyError, Inflight};
+use crate::body::{BodyError, Inflight, decompress};
 use crate::counting::Counting;
 use crate::limits::{self, Limited, Limits};
 use crate::metadata::MetadataCache;
@@ -229,7 +230,7 @@ pub(crate) enum ReceiveError {
 /// The write path of one node.
 pub struct Receiver {
     pub(crate) options: Options,
-    pub(crate) inflight: Inflight,
+    pub(crate) inflight: Arc<Inflight>,
     /// Permits for decompressing large bodies. Only a few run at once, because the decompressed
     /// size is unknown in advance.
     large: Semaphore,
@@ -270,11 +271,17 @@ impl Receiver {
         })
     }
 
+    /// Tells the receiver whether the process is near its memory limit. If so, large requests are
+    /// refused.
+    pub fn set_short_of_memory(&self, is_short: bool) {
+        self.inflight.is_short.store(is_short, Ordering::Relaxed);
+    }
+
     /// Handles a write request. After `Ok`, all records that were not rejected are durable and
     /// readable.
     pub(crate) async fn receive(&self, request: Request) -> Result<Outcome, ReceiveError> {
         let (signal, tenant, key) = (request.signal, request.tenant, request.key);
-        let mut held = self.inflight.hold();
+        let mut held = self.inflight.hold(&tenant);
         let limit = self.options.max_body_bytes
             + if request.framed {
                 crate::grpc::PREFIX
@@ -310,15 +317,11 @@ impl Receiver {
         let large = message.len() > if plain { 256 << 10 } else { 32 << 10 };
         let rates = self.rates(&tenant);
         let mut decode = || {
-            let message = decompress(encoding, message, self.options.max_decompressed_bytes)?;
-            let message = decompress(
-                request.message.encoding(),
-                &message,
-                self.options.max_decompressed_bytes,
-            )?;
-            if !held.grow(message.len()) {
-                return Err(ReceiveError::Body(BodyError::Overloaded));
-            }
+            let limit = self.options.max_decompressed_bytes;
+            let message = decompress(encoding, message, limit, &mut held)?;
+            let message = decompress(request.message.encoding(), &message, limit, &mut held)?;
+            // The decoded rows take about as much memory as the message.
+            held.grow(message.len())?;
             if !Limits::counts_items(signal) {
                 self.admit(&tenant, signal, message.len())?;
             }
@@ -343,7 +346,7 @@ impl Receiver {
             received
                 .metadata
                 .retain(|metadata| self.described.is_new(&tenant, metadata, seam::now()));
-            Ok((name, received))
+            Ok::<_, ReceiveError>((name, received))
         };
         let (name, received) = if large {
             // Acquiring a permit cannot fail, because the semaphore is never closed.

@@ -224,10 +224,10 @@ pub fn describe(error: &reqwest::Error) -> String {
         }
         cause = error.source();
     }
-    if said.is_empty() {
-        error.to_string()
-    } else {
-        said
+    match error.url().map(reqwest::Url::as_str) {
+        _ if !said.is_empty() => said,
+        Some(url) => error.to_string().replace(url, &crate::shown_url(url)),
+        None => error.to_string(),
     }
 }
 

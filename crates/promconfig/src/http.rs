@@ -297,7 +297,10 @@ impl HttpOptions {
             .as_ref()
             .filter(|url| url::Url::parse(url).is_err())
         {
-            return Err(("proxy_url", format!("{url:?} is no URL")));
+            return Err((
+                "proxy_url",
+                format!("{:?} is no URL", crate::shown_url(url)),
+            ));
         }
         if self.proxy_from_environment && (self.proxy_url.is_some() || self.no_proxy.is_some()) {
             return Err((

@@ -6,10 +6,12 @@ pub mod client;
 pub mod file;
 pub mod http;
 pub mod read;
+mod shown_url;
 pub mod tls;
 pub mod values;
 mod yaml;
 
 pub use http::{HttpOptions, Secret, TlsOptions, TlsVersion};
+pub use shown_url::shown_url;
 pub use values::{Span, Text};
 pub use yaml::yaml;

@@ -62,7 +62,11 @@ impl Default for RemoteOptions {
 /// Returns a channel to HOST:PORT that connects on first use and again after each loss. Must be
 /// called inside a Tokio runtime.
 pub fn connect(address: &str, options: &RemoteOptions) -> Result<Channel, RpcError> {
-    Ok(endpoint(address, options)?.connect_lazy())
+    let endpoint = endpoint(address, options)?;
+    Ok(match &options.tls {
+        Some(tls) => tls.channel(&endpoint),
+        None => endpoint.connect_lazy(),
+    })
 }
 
 fn endpoint(address: &str, options: &RemoteOptions) -> Result<Endpoint, RpcError> {
@@ -71,17 +75,8 @@ fn endpoint(address: &str, options: &RemoteOptions) -> Result<Endpoint, RpcError
             "address is {address:?}, which is not HOST:PORT: correct the node's --advertise"
         ))
     };
-    let scheme = if options.tls.is_some() {
-        "https"
-    } else {
-        "http"
-    };
-    let mut endpoint = Endpoint::from_shared(format!("{scheme}://{address}")).map_err(wrong)?;
-    if let Some(tls) = &options.tls {
-        endpoint = endpoint
-            .tls_config(tls.config())
-            .map_err(|e| RpcError::invalid(format!("tls: {e}")))?;
-    }
+    // With `https`, tonic would start a handshake of its own.
+    let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(wrong)?;
     Ok(endpoint
         .connect_timeout(options.connect_timeout)
         .http2_keep_alive_interval(options.keep_alive)

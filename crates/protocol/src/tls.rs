@@ -1,10 +1,25 @@
 //! Mutual TLS between nodes: each shows a certificate of the cluster's own authority, as a server
 //! and as a client.
+//!
+//! The files are read before each handshake, so a new connection uses a renewed certificate. Open
+//! connections stay. tonic's own TLS settings cannot change, so this module does the handshakes.
 
+use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
-use tonic::transport::{Certificate, ClientTlsConfig, Identity, ServerTlsConfig};
+use bonghwa_seam as seam;
+use futures::{Stream, StreamExt, TryStreamExt};
+use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
+use tokio::net::TcpStream;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use tokio_rustls::rustls::server::WebPkiClientVerifier;
+use tokio_rustls::rustls::{ClientConfig, RootCertStore, ServerConfig, crypto};
+use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
+use tonic::transport::{Channel, Endpoint, Uri};
 
 /// How long a caller may take to show its certificate.
 const HANDSHAKE: Duration = Duration::from_secs(10);
@@ -36,58 +51,185 @@ pub struct TlsError {
 
 /// The TLS settings for connections to other nodes.
 #[derive(Clone, Debug)]
-pub struct ClientTls(ClientTlsConfig);
+pub struct ClientTls(Arc<Reloading>);
 
 /// The TLS settings of a listener, which refuses callers without a certificate.
 #[derive(Clone, Debug)]
-pub struct ServerTls(ServerTlsConfig);
+pub struct ServerTls(Arc<Reloading>);
+
+/// The settings from the newest usable version of the files.
+struct Reloading {
+    files: TlsFiles,
+    /// The contents that were read last, usable or not, and the settings in use.
+    state: Mutex<(Option<Contents>, Settings)>,
+}
+
+#[derive(PartialEq)]
+struct Contents {
+    cert: Vec<u8>,
+    key: Vec<u8>,
+    ca: Vec<u8>,
+}
+
+#[derive(Clone)]
+struct Settings {
+    acceptor: TlsAcceptor,
+    connector: TlsConnector,
+}
 
 impl TlsFiles {
     /// Loads the server and client configurations from the files.
     pub fn load(&self) -> Result<(ServerTls, ClientTls), TlsError> {
-        let (cert, key, ca) = (
-            pem("cert", &self.cert)?,
-            pem("key", &self.key)?,
-            pem("ca", &self.ca)?,
+        let contents = self.read()?;
+        let settings = self.settings(&contents)?;
+        let reloading = Arc::new(Reloading {
+            files: self.clone(),
+            state: Mutex::new((Some(contents), settings)),
+        });
+        Ok((ServerTls(reloading.clone()), ClientTls(reloading)))
+    }
+
+    fn read(&self) -> Result<Contents, TlsError> {
+        Ok(Contents {
+            cert: pem("cert", &self.cert)?,
+            key: pem("key", &self.key)?,
+            ca: pem("ca", &self.ca)?,
+        })
+    }
+
+    fn settings(&self, contents: &Contents) -> Result<Settings, TlsError> {
+        let chain = certificates(&contents.cert).map_err(unusable("cert", &self.cert))?;
+        let key =
+            PrivateKeyDer::from_pem_slice(&contents.key).map_err(unusable("key", &self.key))?;
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(
+            certificates(&contents.ca).map_err(unusable("ca", &self.ca))?,
         );
-        let identity = Identity::from_pem(cert, key);
-        let authority = Certificate::from_pem(ca);
-        let server = ServerTlsConfig::new()
-            .identity(identity.clone())
-            .client_ca_root(authority.clone())
-            .timeout(HANDSHAKE);
-        let mut client = ClientTlsConfig::new()
-            .identity(identity)
-            .ca_certificate(authority);
-        if let Some(name) = &self.server_name {
-            client = client.domain_name(name.clone());
+        let roots = Arc::new(roots);
+
+        let provider = Arc::new(crypto::ring::default_provider());
+        let verifier = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone())
+            .build()
+            .map_err(unusable("ca", &self.ca))?;
+        let mut server = ServerConfig::builder_with_provider(provider.clone())
+            .with_safe_default_protocol_versions()
+            .and_then(|builder| {
+                let builder = builder.with_client_cert_verifier(verifier);
+                builder.with_single_cert(chain.clone(), key.clone_key())
+            })
+            .map_err(unusable("cert", &self.cert))?;
+        let mut client = ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .and_then(|builder| {
+                let builder = builder.with_root_certificates(roots);
+                builder.with_client_auth_cert(chain, key)
+            })
+            .map_err(unusable("cert", &self.cert))?;
+        server.alpn_protocols = vec![b"h2".to_vec()];
+        client.alpn_protocols = vec![b"h2".to_vec()];
+        Ok(Settings {
+            acceptor: Arc::new(server).into(),
+            connector: Arc::new(client).into(),
+        })
+    }
+}
+
+impl Reloading {
+    async fn current(self: &Arc<Self>) -> Settings {
+        let own = self.clone();
+        seam::blocking(move || own.reload()).await;
+        self.state.lock().1.clone()
+    }
+
+    fn reload(&self) {
+        let contents = self.files.read();
+        let (seen, settings) = &mut *self.state.lock();
+        if seen.as_ref() == contents.as_ref().ok() {
+            return;
         }
-        Ok((ServerTls(server), ClientTls(client)))
+        *seen = None;
+        match contents.and_then(|contents| self.files.settings(seen.insert(contents))) {
+            Ok(renewed) => {
+                *settings = renewed;
+                tracing::info!(cert = %self.files.cert.display(), "the TLS files are reloaded");
+            }
+            Err(error) => tracing::warn!(%error, "the earlier TLS files stay in use"),
+        }
+    }
+}
+
+impl std::fmt::Debug for Reloading {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.files.fmt(f)
     }
 }
 
 impl ClientTls {
-    pub(crate) fn config(&self) -> ClientTlsConfig {
-        self.0.clone()
+    /// Returns a channel that connects on first use, and again after each loss.
+    pub(crate) fn channel(&self, endpoint: &Endpoint) -> Channel {
+        let tls = self.clone();
+        endpoint.connect_with_connector_lazy(tower::service_fn(move |uri| {
+            let tls = tls.clone();
+            Box::pin(async move { tls.connect(uri).await.map(TokioIo::new) })
+        }))
+    }
+
+    async fn connect(&self, uri: Uri) -> io::Result<client::TlsStream<TcpStream>> {
+        let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+        let name = self.0.files.server_name.as_deref().unwrap_or(host);
+        let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
+        let connector = self.0.current().await.connector;
+        let stream = TcpStream::connect((host, uri.port_u16().unwrap_or(443))).await?;
+        stream.set_nodelay(true)?;
+        connector.connect(name, stream).await
     }
 }
 
 impl ServerTls {
-    /// Returns the configuration for tonic's server.
-    pub fn config(&self) -> ServerTlsConfig {
-        self.0.clone()
+    /// Passes on the connections whose callers show a valid certificate.
+    pub fn accept<S: Stream<Item = io::Result<TcpStream>>>(
+        self,
+        connections: S,
+    ) -> impl Stream<Item = io::Result<server::TlsStream<TcpStream>>> {
+        let handshake = move |stream: TcpStream| {
+            let reloading = self.0.clone();
+            async move {
+                let peer = stream.peer_addr().ok().map(tracing::field::display);
+                let acceptor = reloading.current().await.acceptor;
+                let accepted = seam::timeout(HANDSHAKE, acceptor.accept(stream)).await;
+                let accepted = accepted.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+                if let Err(error) = &accepted {
+                    tracing::info!(peer, %error, "tls accept error");
+                }
+                Ok(accepted.ok())
+            }
+        };
+        connections
+            .map_ok(handshake)
+            .try_buffer_unordered(usize::MAX)
+            .filter_map(|stream| std::future::ready(stream.transpose()))
+    }
+}
+
+fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, impl ToString> {
+    CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>()
+}
+
+/// Returns a function that turns the cause into the error of a file.
+fn unusable<E: ToString>(field: &'static str, path: &Path) -> impl FnOnce(E) -> TlsError {
+    move |cause| TlsError {
+        field,
+        path: path.to_owned(),
+        message: cause.to_string(),
     }
 }
 
 fn pem(field: &'static str, path: &Path) -> Result<Vec<u8>, TlsError> {
-    let wrong = |message: String| TlsError {
-        field,
-        path: path.to_owned(),
-        message,
-    };
-    let bytes = std::fs::read(path).map_err(|e| wrong(e.to_string()))?;
+    let bytes = std::fs::read(path).map_err(unusable(field, path))?;
     if !bytes.windows(11).any(|w| w == b"-----BEGIN ") {
-        return Err(wrong("it holds no PEM block: give a PEM file".into()));
+        return Err(unusable(field, path)(
+            "it holds no PEM block: give a PEM file",
+        ));
     }
     Ok(bytes)
 }

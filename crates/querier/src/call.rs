@@ -9,7 +9,7 @@ use axum::response::{IntoResponse, Response};
 use bonghwa_cluster::seam;
 use bonghwa_logql::duration_seconds;
 use bonghwa_model::TenantSet;
-use bonghwa_query::{MetricsAnswer, QueryError, Scanned};
+use bonghwa_query::{AnswerMemory, MetricsAnswer, QueryError, Scanned};
 use bonghwa_timeseries::ParseError;
 use chrono::DateTime;
 
@@ -79,6 +79,8 @@ pub(crate) struct Call {
     pub partial: Partial,
     /// How much the last query read, how long it waited, and how long it ran.
     pub cost: (Scanned, Duration, Duration),
+    /// The memory of the last query, which stays reserved while the response is written.
+    pub memory: Option<AnswerMemory>,
 }
 
 impl FromRequest<Querier> for Call {
@@ -100,6 +102,7 @@ impl FromRequest<Querier> for Call {
             now: seam::unix_nanos(),
             partial,
             cost: Default::default(),
+            memory: None,
         })
     }
 }
@@ -179,10 +182,17 @@ impl Call {
     /// query's result.
     pub fn noted<T>(&mut self, scanned: Scanned, answer: MetricsAnswer<T>) -> T {
         self.cost = (scanned, answer.took.0, answer.took.1);
+        self.memory = Some(answer.memory);
         self.partial.missing.extend(answer.missing);
         self.partial.missing.sort();
         self.partial.missing.dedup();
         answer.answer
+    }
+
+    /// Reserves memory for the response, on top of the memory of the last query.
+    pub fn reserve(&self, bytes: usize) -> Result<()> {
+        let reserved = self.memory.as_ref().map(|memory| memory.reserve(bytes));
+        Ok(reserved.unwrap_or(Ok(()))?)
     }
 
     /// Builds a JSON response without the usual `status` and `data` wrapper.

@@ -1,7 +1,7 @@
 //! Error responses: an HTTP status, and a message in the JSON format of Prometheus' API.
 
 use axum::response::{IntoResponse, Response};
-use bonghwa_query::QueryError;
+use bonghwa_query::{QueryError, printable};
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 
 /// The error of a failed request.
@@ -15,10 +15,12 @@ pub(crate) struct ApiError {
 impl ApiError {
     /// Creates an error with this HTTP status.
     pub(crate) fn new(status: StatusCode, kind: &'static str, message: impl Into<String>) -> Self {
+        // A message may quote stored text, and may have several lines of its own.
+        let lines = Vec::from_iter(message.into().split('\n').map(printable));
         ApiError {
             status,
             kind,
-            message: message.into(),
+            message: lines.join("\n"),
         }
     }
 
@@ -84,7 +86,7 @@ impl From<QueryError> for ApiError {
             QueryError::Timeout(_) => (StatusCode::UNPROCESSABLE_ENTITY, "timeout"),
             QueryError::Queue { .. } => (StatusCode::TOO_MANY_REQUESTS, "too_many_requests"),
             QueryError::Canceled => (StatusCode::SERVICE_UNAVAILABLE, "canceled"),
-            QueryError::Busy(_) | QueryError::Crowded(_) => {
+            QueryError::Busy(_) | QueryError::Crowded(_) | QueryError::ShortOfMemory(_) => {
                 (StatusCode::SERVICE_UNAVAILABLE, "busy")
             }
             QueryError::Moved(_) | QueryError::Unavailable(_) => {

@@ -42,9 +42,18 @@ impl Format {
     }
 }
 
+/// How CSV writes a text that a spreadsheet would run as a formula.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Formulas {
+    Unchanged,
+    /// The text gets an apostrophe in front.
+    Escaped,
+}
+
 /// Writes batches of one schema in a format.
 pub(crate) struct Encoder {
     schema: SchemaRef,
+    formulas: Formulas,
     state: State,
 }
 
@@ -62,7 +71,11 @@ enum State {
 
 impl Encoder {
     /// Creates an encoder for this schema.
-    pub(crate) fn new(format: Format, schema: &SchemaRef) -> Result<Self, String> {
+    pub(crate) fn new(
+        format: Format,
+        formulas: Formulas,
+        schema: &SchemaRef,
+    ) -> Result<Self, String> {
         let keys = || {
             schema
                 .fields()
@@ -90,6 +103,7 @@ impl Encoder {
         };
         Ok(Encoder {
             schema: schema.clone(),
+            formulas,
             state,
         })
     }
@@ -101,9 +115,9 @@ impl Encoder {
             State::Json { keys, lines, rows } => write_json(batch, keys, *lines, rows, &mut out)?,
             State::Csv { started } => {
                 if !std::mem::replace(started, true) {
-                    csv_header(&self.schema, &mut out);
+                    csv_header(&self.schema, self.formulas, &mut out);
                 }
-                write_csv(batch, &mut out)?;
+                write_csv(batch, self.formulas, &mut out)?;
             }
             State::Arrow(writer) => {
                 writer.write(batch).map_err(|error| error.to_string())?;
@@ -121,7 +135,7 @@ impl Encoder {
             State::Json { rows: 0, .. } => out.extend_from_slice(b"[]\n"),
             State::Json { .. } => out.extend_from_slice(b"\n]\n"),
             State::Csv { started: true } => {}
-            State::Csv { .. } => csv_header(&self.schema, &mut out),
+            State::Csv { .. } => csv_header(&self.schema, self.formulas, &mut out),
             State::Arrow(writer) => {
                 writer.finish().map_err(|error| error.to_string())?;
                 out = std::mem::take(writer.get_mut());
@@ -173,17 +187,17 @@ fn write_json(
     Ok(())
 }
 
-fn csv_header(schema: &SchemaRef, out: &mut Vec<u8>) {
+fn csv_header(schema: &SchemaRef, formulas: Formulas, out: &mut Vec<u8>) {
     for (at, field) in schema.fields().iter().enumerate() {
         if at > 0 {
             out.push(b',');
         }
-        csv_text(field.name(), out);
+        csv_text(field.name(), formulas, out);
     }
     out.extend_from_slice(b"\r\n");
 }
 
-fn write_csv(batch: &RecordBatch, out: &mut Vec<u8>) -> Result<(), String> {
+fn write_csv(batch: &RecordBatch, formulas: Formulas, out: &mut Vec<u8>) -> Result<(), String> {
     let cells = cells(batch)?;
     let mut text = Vec::new();
     for row in 0..batch.num_rows() {
@@ -195,7 +209,7 @@ fn write_csv(batch: &RecordBatch, out: &mut Vec<u8>) -> Result<(), String> {
             if !cells.is_null(row) {
                 text.clear();
                 cells.text(row, &mut text);
-                csv_text(&String::from_utf8_lossy(&text), out);
+                csv_text(&String::from_utf8_lossy(&text), formulas, out);
             }
         }
         out.extend_from_slice(b"\r\n");
@@ -203,12 +217,50 @@ fn write_csv(batch: &RecordBatch, out: &mut Vec<u8>) -> Result<(), String> {
     Ok(())
 }
 
-fn csv_text(text: &str, out: &mut Vec<u8>) {
-    if !text.is_empty() && !text.contains([',', '"', '\r', '\n']) {
+fn csv_text(text: &str, formulas: Formulas, out: &mut Vec<u8>) {
+    let escapes = formulas == Formulas::Escaped;
+    let is_formula = escapes && is_formula(text);
+    // In some locales a spreadsheet also splits at these signs, so a formula could start after one.
+    let may_split = escapes && text.contains([';', '\t']);
+    if !is_formula && !may_split && !text.is_empty() && !text.contains([',', '"', '\r', '\n']) {
         out.extend_from_slice(text.as_bytes());
         return;
     }
     out.push(b'"');
+    if is_formula {
+        out.push(b'\'');
+    }
     out.extend_from_slice(text.replace('"', "\"\"").as_bytes());
     out.push(b'"');
+}
+
+/// Returns whether a spreadsheet may run a cell. A number with a sign stays a number.
+fn is_formula(text: &str) -> bool {
+    text.trim_start().starts_with(['=', '+', '-', '@'])
+        && !text.parse::<f64>().is_ok_and(f64::is_finite)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn formulas_become_text_on_request() {
+        for (text, unchanged, escaped) in [
+            ("=1+1", "=1+1", r#""'=1+1""#),
+            ("\t@SUM(A1)", "\t@SUM(A1)", "\"'\t@SUM(A1)\""),
+            ("-2+3", "-2+3", r#""'-2+3""#),
+            (r#"+"a""#, r#""+""a""""#, r#""'+""a""""#),
+            ("a;=1", "a;=1", r#""a;=1""#),
+            ("-2.5", "-2.5", "-2.5"),
+            ("a=1", "a=1", "a=1"),
+        ] {
+            let written = [Formulas::Unchanged, Formulas::Escaped].map(|formulas| {
+                let mut out = Vec::new();
+                csv_text(text, formulas, &mut out);
+                String::from_utf8(out).unwrap()
+            });
+            assert_eq!(written, [unchanged, escaped]);
+        }
+    }
 }

@@ -5,6 +5,7 @@
 mod accept;
 mod call;
 mod cells;
+mod delivery;
 mod error;
 mod formats;
 mod jaeger;
@@ -24,12 +25,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
+use axum::middleware::map_response_with_state;
 use axum::routing::get;
 use bonghwa_cluster::ClusterView;
 use bonghwa_protocol::{IngesterClient, MetaClient};
 use bonghwa_query::Engine;
 
-pub use loki::Closing;
+pub use loki::{Closing, Revoked};
 
 /// The state that all routes share.
 #[derive(Clone)]
@@ -71,5 +73,6 @@ pub fn router(querier: Querier) -> Router {
         .merge(loki::routes())
         .merge(tempo::routes())
         .merge(jaeger::routes())
+        .layer(map_response_with_state(querier.clone(), delivery::counted))
         .with_state(querier)
 }

@@ -26,6 +26,21 @@ pub(crate) fn tenants(headers: &HeaderMap) -> Result<TenantSet, ApiError> {
 #[serde(deny_unknown_fields)]
 pub(crate) struct SqlRequest {
     pub(crate) query: String,
+    /// Whether CSV keeps a spreadsheet from running cells as formulas.
+    #[serde(default)]
+    pub(crate) escape_formulas: bool,
+}
+
+/// Returns whether the URL of a POST asks for `escape_formulas`.
+pub(crate) fn escapes_formulas(parameters: &str) -> Result<bool, ApiError> {
+    #[derive(Deserialize)]
+    struct Options {
+        #[serde(default)]
+        escape_formulas: bool,
+    }
+    let options: Options = serde_urlencoded::from_str(parameters)
+        .map_err(|error| ApiError::bad(format!("escape_formulas in the URL: {error}")))?;
+    Ok(options.escape_formulas)
 }
 
 /// Reads a query from the body. `curl -d` labels JSON as a form, so a body that starts like JSON is
@@ -62,7 +77,7 @@ fn json(body: &Bytes) -> Result<SqlRequest, ApiError> {
 pub(crate) fn form(text: &[u8]) -> Result<SqlRequest, ApiError> {
     serde_urlencoded::from_bytes(text).map_err(|error| {
         ApiError::bad(format!(
-            "send the SQL as the parameter `query`, and no other: {error}"
+            "send the SQL as the parameter `query`, and no other but `escape_formulas`: {error}"
         ))
     })
 }

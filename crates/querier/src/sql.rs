@@ -9,8 +9,9 @@ use futures::{StreamExt, stream};
 use http::{HeaderMap, StatusCode, Uri, header};
 
 use crate::error::ApiError;
-use crate::formats::{self, Format};
+use crate::formats::{self, Format, Formulas};
 use crate::partial::Partial;
+use crate::request::SqlRequest;
 use crate::{Querier, accept, request};
 
 /// Runs the SQL query in the URL parameters.
@@ -20,23 +21,29 @@ pub(crate) async fn get(
     uri: Uri,
 ) -> Result<Response, ApiError> {
     let request = request::form(uri.query().unwrap_or_default().as_bytes())?;
-    answer(&querier, &headers, &request.query).await
+    answer(&querier, &headers, &request).await
 }
 
 /// Runs the SQL query in the request body.
 pub(crate) async fn post(
     State(querier): State<Querier>,
     headers: HeaderMap,
+    uri: Uri,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Response, ApiError> {
     let body = body.map_err(|rejection| {
         ApiError::new(rejection.status(), "bad_data", rejection.body_text())
     })?;
-    let request = request::sql_body(&headers, &body)?;
-    answer(&querier, &headers, &request.query).await
+    let mut request = request::sql_body(&headers, &body)?;
+    request.escape_formulas |= request::escapes_formulas(uri.query().unwrap_or_default())?;
+    answer(&querier, &headers, &request).await
 }
 
-async fn answer(querier: &Querier, headers: &HeaderMap, query: &str) -> Result<Response, ApiError> {
+async fn answer(
+    querier: &Querier,
+    headers: &HeaderMap,
+    sql: &SqlRequest,
+) -> Result<Response, ApiError> {
     let tenants = request::tenants(headers)?;
     let offered = Format::ALL.map(Format::media_type);
     let chosen = accept::choose(headers, &offered);
@@ -59,15 +66,20 @@ async fn answer(querier: &Querier, headers: &HeaderMap, query: &str) -> Result<R
     } else {
         Mixed::AsText
     };
-    let mut answer = querier.engine.sql_with(&tenants, query, mixed).await?;
+    let mut answer = querier.engine.sql_with(&tenants, &sql.query, mixed).await?;
     // The query may wait long for a permit, so the age of the catalog copy is checked before and
     // after the wait.
     let partial = Partial {
         missing: std::mem::take(&mut answer.missing),
         stale: stale.max(querier.stale()),
     };
+    let formulas = if sql.escape_formulas {
+        Formulas::Escaped
+    } else {
+        Formulas::Unchanged
+    };
     let mut encoder =
-        formats::Encoder::new(format, &answer.schema).map_err(QueryError::Internal)?;
+        formats::Encoder::new(format, formulas, &answer.schema).map_err(QueryError::Internal)?;
     // Until the first bytes are sent, an error can still set the HTTP status.
     let first = match answer.stream.next().await {
         Some(Ok(batch)) => Some(encoder.rows(&batch).map_err(QueryError::Internal)?),

@@ -6,6 +6,7 @@
 
 use axum::extract::{Path, RawQuery, State};
 use axum::response::{IntoResponse, Response};
+use bonghwa_query::AnswerMemory;
 use http::{HeaderMap, StatusCode, header};
 use opentelemetry_proto::tonic::trace::v1::TracesData;
 use prost::Message;
@@ -79,6 +80,7 @@ pub(crate) struct Found {
     pub trace: TracesData,
     pub partial: Partial,
     pub is_cut: bool,
+    pub memory: AnswerMemory,
 }
 
 impl Found {
@@ -99,12 +101,18 @@ impl Found {
             .flat_map(|group| &group.scope_spans)
             .map(|scope| 32 * scope.spans.len())
             .sum();
+        self.memory.reserve(json_bytes(&self.trace))?;
         Ok((
             headers,
             written(size, move || write(self.trace, message)).await?,
         )
             .into_response())
     }
+}
+
+/// Estimates the size of a trace as JSON, which spells out every field name.
+pub(crate) fn json_bytes(trace: &TracesData) -> usize {
+    3 * trace.encoded_len()
 }
 
 /// `tempopb.TraceByIDResponse`, without its metrics.
@@ -161,6 +169,7 @@ pub(crate) async fn find(
             trace,
             partial,
             is_cut: answer.is_cut,
+            memory: answer.memory,
         }),
         None if partial.is_whole() => Err(ApiError::new(
             StatusCode::NOT_FOUND,

@@ -28,7 +28,7 @@ use crate::sql::{session, statement};
 use crate::storage::leaderless::Leaderless;
 use crate::storage::plan::Source;
 use crate::storage::view::View;
-use crate::{Arrivals, Mixed, QueryError, trace};
+use crate::{AnswerMemory, Arrivals, Mixed, QueryError, trace};
 
 /// Query limits and cache sizes.
 #[derive(Clone, Debug)]
@@ -130,6 +130,8 @@ pub struct TraceAnswer {
     pub is_cut: bool,
     /// See [`SqlAnswer::missing`].
     pub missing: Vec<String>,
+    /// The memory of the spans. Keep it until the response is written.
+    pub memory: AnswerMemory,
 }
 
 /// The partitions that the last attempt at a query had to leave out.
@@ -303,7 +305,9 @@ impl Engine {
                     })
                 },
             );
-            let ((trace, is_cut), missing) = answer.await?.into_parts();
+            let answer = answer.await?;
+            let memory = answer.memory.clone();
+            let ((trace, is_cut), missing) = answer.into_parts();
             if trace.is_none() && !missing.is_empty() {
                 let missing = missing.join(", ");
                 return Err(QueryError::Unavailable(format!(
@@ -314,6 +318,7 @@ impl Engine {
                 trace,
                 is_cut,
                 missing,
+                memory,
             })
         })
     }

@@ -6,6 +6,7 @@ use bonghwa_block::BlockError;
 use bonghwa_protocol::{RpcError, RpcErrorKind};
 use datafusion::common::{DataFusionError, SchemaError};
 
+use crate::admission::memory_pool::POOL_BYTES;
 use crate::distributed;
 use crate::sql::suggestions;
 
@@ -30,7 +31,7 @@ pub enum QueryError {
     #[error("{0}")]
     Execution(String),
     /// The query exceeds its memory limit.
-    #[error("the query needs more than the {} MiB of memory that one query may use ({what}): narrow its time range, select fewer columns, or aggregate before joining and sorting", .limit >> 20)]
+    #[error("the query needs more than the {} MiB of memory that one query may use ({what}): narrow its time range, select fewer columns, aggregate before joining and sorting, or raise query.memory_bytes", .limit >> 20)]
     Memory {
         /// Bytes that a query may use.
         limit: usize,
@@ -52,7 +53,7 @@ pub enum QueryError {
         key: &'static str,
     },
     /// The query took too long.
-    #[error("the query was stopped after {} s, the time that one may take: narrow its time range or name a service", .0.as_secs_f64())]
+    #[error("the query was stopped after {} s, the time that one may take (query.timeout): narrow its time range or name a service", .0.as_secs_f64())]
     Timeout(Duration),
     /// The caller canceled the query.
     #[error("the query was canceled: nobody waits for its answer any more")]
@@ -68,6 +69,12 @@ pub enum QueryError {
         .0 >> 20
     )]
     Crowded(u64),
+    /// The process has used up its memory budget. The value is the budget in bytes.
+    #[error(
+        "the query was stopped, because this node is near its memory limit of {} MiB: try again later, narrow the query's time range, or give the node more memory (memory.limit)",
+        .0 >> 20
+    )]
+    ShortOfMemory(u64),
     /// The tenant has too many waiting queries.
     #[error(
         "{waiting} queries of tenant {tenant} wait already, as many as may: try again later, or send fewer at once"
@@ -98,6 +105,7 @@ impl QueryError {
                 | QueryError::Unavailable(_)
                 | QueryError::Busy(_)
                 | QueryError::Crowded(_)
+                | QueryError::ShortOfMemory(_)
                 | QueryError::Queue { .. }
                 | QueryError::Timeout(_)
         )
@@ -150,8 +158,10 @@ impl QueryError {
             {
                 QueryError::Unavailable(format!("another querier was not told what to do: {what}"))
             }
-            DataFusionError::Execution(what) => QueryError::Execution(what.clone()),
-            DataFusionError::ArrowError(source, _) => QueryError::Execution(source.to_string()),
+            DataFusionError::Execution(what) => QueryError::Execution(printable(what)),
+            DataFusionError::ArrowError(source, _) => {
+                QueryError::Execution(printable(&source.to_string()))
+            }
             DataFusionError::ExecutionJoin(source) => {
                 QueryError::Internal(format!("a part of the query stopped: {source}"))
             }
@@ -201,7 +211,7 @@ impl From<bonghwa_timeseries::Error> for QueryError {
         use bonghwa_timeseries::Error;
         match error {
             Error::Parse(_) | Error::Params(_) => QueryError::Invalid(error.to_string()),
-            Error::Execution(_) => QueryError::Execution(error.to_string()),
+            Error::Execution(_) => QueryError::Execution(printable(&error.to_string())),
             Error::Limit {
                 what,
                 reached,
@@ -210,6 +220,7 @@ impl From<bonghwa_timeseries::Error> for QueryError {
                 let key = match what {
                     "samples" => "query.max_samples",
                     "series" => "query.max_series",
+                    POOL_BYTES => "query.total_memory_bytes",
                     // The limit of points follows from the memory limit.
                     _ => "query.memory_bytes",
                 };
@@ -230,6 +241,20 @@ impl From<QueryError> for DataFusionError {
     fn from(error: QueryError) -> Self {
         DataFusionError::External(Box::new(error))
     }
+}
+
+/// Escapes the control characters in a message that may quote stored text. They would otherwise
+/// reach a terminal or a log.
+pub fn printable(message: &str) -> String {
+    let mut shown = String::with_capacity(message.len());
+    for character in message.chars() {
+        if character.is_control() {
+            shown.extend(character.escape_debug());
+        } else {
+            shown.push(character);
+        }
+    }
+    shown
 }
 
 /// Returns the innermost error, without context, diagnostic and sharing wrappers.

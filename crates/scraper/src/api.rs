@@ -132,7 +132,7 @@ async fn targets(State(scraper): State<Arc<Scraper>>, Query(params): Params) -> 
             counts.insert(job.name.clone(), seen.dropped_count);
             gone.extend(seen.dropped.iter().map(|labels| {
                 let labels = with_defaults(&job, labels);
-                json!({ "discoveredLabels": labels.to_map(), "scrapePool": job.name })
+                json!({ "discoveredLabels": without_secrets(json!(labels.to_map())), "scrapePool": job.name })
             }));
         }
     });
@@ -150,7 +150,7 @@ fn target(pool: &Pool, Shown { target, state }: &Shown) -> Value {
         .map(|(n, v)| (n.as_str(), v.as_str()))
         .collect();
     json!({
-        "discoveredLabels": with_defaults(&job, &target.discovered).to_map(),
+        "discoveredLabels": without_secrets(json!(with_defaults(&job, &target.discovered).to_map())),
         "labels": labels,
         "scrapePool": job.name,
         "scrapeUrl": target.url.as_str(),
@@ -306,6 +306,14 @@ fn rfc3339(millis: i64) -> String {
     let year = year + era * 400 + i64::from(month <= 2);
     let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{millis:03}Z")
+}
+
+/// Hides the secrets in the URL of an HTTP discovery, among a target's discovered labels.
+fn without_secrets(mut labels: serde_json::Value) -> serde_json::Value {
+    if let Some(serde_json::Value::String(url)) = labels.get_mut("__meta_url") {
+        *url = bonghwa_promconfig::shown_url(url);
+    }
+    labels
 }
 
 #[cfg(test)]

@@ -5,19 +5,23 @@ use std::sync::{Arc, LazyLock, OnceLock};
 
 use anyhow::{Context, Result};
 use axum::Router;
+use axum::body::{Body, HttpBody};
 use axum::extract::Request;
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use bonghwa_cluster::StoredTenants;
 use bonghwa_model::{Signal, TenantId, TenantSet};
+use bonghwa_querier::Revoked;
+use futures::{FutureExt, StreamExt, stream};
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 use prometheus::{IntCounterVec, register_int_counter_vec};
 use serde_json::json;
 
+use super::browsers::Sites;
 use super::callers::Callers;
 use super::routes::{self, Needs};
 use super::watch::Watched;
-use crate::config;
+use crate::config::Config;
 use crate::tenancy::Tenancy;
 
 /// The header that names a request's tenants. The gate overwrites it with the tenants that it
@@ -41,6 +45,7 @@ pub enum Speaks {
 /// Admits authorized requests, or all requests if authentication is off.
 pub struct Gate {
     callers: Option<Watched>,
+    sites: Sites,
     tenancy: Tenancy,
     stored: OnceLock<Arc<StoredTenants>>,
 }
@@ -64,14 +69,15 @@ impl Refusal {
 
 impl Gate {
     /// Creates the gate from the configuration. Fails if the file of callers is invalid.
-    pub fn open(options: &config::Auth, tenancy: Tenancy) -> Result<Arc<Self>> {
-        let callers = match options.enabled {
-            true => Some(Watched::open(&options.file).context("auth.file")?),
+    pub fn open(config: &Config) -> Result<Arc<Self>> {
+        let callers = match config.auth.enabled {
+            true => Some(Watched::open(&config.auth.file).context("auth.file")?),
             false => None,
         };
         Ok(Arc::new(Gate {
             callers,
-            tenancy,
+            sites: Sites::new(config),
+            tenancy: config.tenancy,
             stored: OnceLock::new(),
         }))
     }
@@ -138,47 +144,95 @@ impl Gate {
             request.headers_mut().insert(TENANT, tenants);
         }
         let needs = needs.of(request.method());
+        if let Err(foreign) = self.sites.check(needs, &request) {
+            let refusal =
+                Refusal::new(StatusCode::FORBIDDEN, foreign.reason(), foreign.to_string());
+            return speaks.refuse(needs, &request, refusal);
+        }
         let Some(callers) = &self.callers else {
             return next.run(request).await;
         };
-        let decided = decide(&callers.current(), needs, &request);
-        match decided {
-            Ok(tenants) => {
-                let headers = request.headers_mut();
-                headers.remove(TENANT);
-                // No handler needs this header. Removing it keeps it out of the logs.
-                headers.remove(header::AUTHORIZATION);
-                if let Some(tenants) = tenants {
-                    headers.insert(TENANT, tenants);
-                }
-                next.run(request).await
-            }
-            Err(refusal) => {
-                if let Some(refused) = &*REFUSED {
-                    refused.with_label_values(&[refusal.reason]).inc();
-                }
-                tracing::debug!(
-                    path = request.uri().path(),
-                    reason = refusal.reason,
-                    "{}",
-                    refusal.message
-                );
-                speaks.refuse(needs, request.headers(), refusal)
-            }
+        let path = request.uri().path();
+        let tenants = match decide(&callers.current(), needs, path, request.headers()) {
+            Ok(tenants) => tenants,
+            Err(refusal) => return speaks.refuse(needs, &request, refusal),
+        };
+
+        let headers = request.headers_mut();
+        headers.remove(TENANT);
+        if let Some(tenants) = tenants {
+            headers.insert(TENANT, tenants);
+        }
+        // A change runs to its end, because half a change is worse than a late one.
+        let revoked = (needs == Needs::Read).then(|| revocation(callers, headers.clone()));
+        // No handler needs this header. Removing it keeps it out of the logs.
+        headers.remove(header::AUTHORIZATION);
+        match revoked {
+            Some(revoked) => read_until(revoked, request, next).await,
+            None => next.run(request).await,
         }
     }
+}
+
+/// Returns a signal that completes when a request with these headers may no longer read.
+fn revocation(callers: &Watched, headers: HeaderMap) -> Revoked {
+    let mut versions = callers.subscribe();
+    let refuses = move |callers: &Arc<Callers>| decide(callers, Needs::Read, "", &headers).is_err();
+    let signal = async move {
+        let is_stopping = versions.wait_for(refuses).await.is_err();
+        if is_stopping {
+            std::future::pending::<()>().await;
+        }
+    };
+    Revoked(signal.boxed().shared())
+}
+
+/// Serves a read. The query, a streamed answer or a live tail ends when its caller loses access.
+async fn read_until(revoked: Revoked, mut request: Request, next: Next) -> Response {
+    request.extensions_mut().insert(revoked.clone());
+    let response = tokio::select! {
+        biased;
+        response = next.run(request) => response,
+        () = revoked.0.clone() => {
+            return json_error(StatusCode::FORBIDDEN, Revoked::MESSAGE);
+        }
+    };
+    if response.body().size_hint().exact().is_some() {
+        return response;
+    }
+    response.map(|body| {
+        let mut chunks = body.into_data_stream();
+        let mut revoked = revoked.0.fuse();
+        // The error aborts the body, so the caller cannot take it for a whole answer.
+        Body::from_stream(stream::poll_fn(move |context| {
+            if revoked.poll_unpin(context).is_ready() {
+                return std::task::Poll::Ready(Some(Err(axum::Error::new(Revoked::MESSAGE))));
+            }
+            chunks.poll_next_unpin(context)
+        }))
+    })
+}
+
+fn json_error(status: StatusCode, message: &str) -> Response {
+    let kind = match status {
+        StatusCode::UNAUTHORIZED => "unauthorized",
+        StatusCode::FORBIDDEN => "forbidden",
+        _ => "bad_data",
+    };
+    let body = json!({ "status": "error", "errorType": kind, "error": message });
+    (status, axum::Json(body)).into_response()
 }
 
 /// Authorizes a request. Returns its tenants as a header value.
 fn decide(
     callers: &Callers,
     needs: Needs,
-    request: &Request,
+    path: &str,
+    headers: &HeaderMap,
 ) -> Result<Option<HeaderValue>, Refusal> {
     if needs == Needs::Nothing {
         return Ok(None);
     }
-    let headers = request.headers();
     let mut presented = headers.get_all(header::AUTHORIZATION).iter();
     let caller = match (presented.next(), presented.next()) {
         (Some(only), None) => callers.find(only.as_bytes()),
@@ -196,8 +250,7 @@ fn decide(
     let name = &caller.name;
     if let Some(right) = caller.lacks(needs) {
         let message = format!(
-            "caller {name} lacks the right {right} that {} needs: have it added to auth.file",
-            request.uri().path()
+            "caller {name} lacks the right {right} that {path} needs: have it added to auth.file"
         );
         return Err(Refusal::new(StatusCode::FORBIDDEN, "right", message));
     }
@@ -272,24 +325,23 @@ impl Speaks {
         }
     }
 
-    fn refuse(self, needs: Needs, headers: &HeaderMap, refusal: Refusal) -> Response {
+    fn refuse(self, needs: Needs, request: &Request, refusal: Refusal) -> Response {
         let Refusal {
-            status, message, ..
+            status,
+            reason,
+            message,
         } = refusal;
+        if let Some(refused) = &*REFUSED {
+            refused.with_label_values(&[reason]).inc();
+        }
+        tracing::debug!(path = request.uri().path(), reason, "{message}");
+
         let mut response = match (self, needs) {
             (Speaks::Grpc, _) => return bonghwa_distributor::grpc::refuse(status, &message),
             (Speaks::Http, Needs::Write) => {
-                bonghwa_distributor::http::refuse(headers, status, &message)
+                bonghwa_distributor::http::refuse(request.headers(), status, &message)
             }
-            (Speaks::Http, _) => {
-                let kind = match status {
-                    StatusCode::UNAUTHORIZED => "unauthorized",
-                    StatusCode::FORBIDDEN => "forbidden",
-                    _ => "bad_data",
-                };
-                let body = json!({ "status": "error", "errorType": kind, "error": message });
-                (status, axum::Json(body)).into_response()
-            }
+            (Speaks::Http, _) => json_error(status, &message),
         };
         if status == StatusCode::UNAUTHORIZED {
             for scheme in [
@@ -308,7 +360,6 @@ impl Speaks {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use axum::body::Body;
     use axum::routing::{get, post};
     use tower::ServiceExt;
 
@@ -325,14 +376,42 @@ mod tests {
     async fn gate(enabled: bool) -> Arc<Gate> {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), CALLERS).unwrap();
-        Gate::open(
-            &config::Auth {
-                enabled,
-                file: file.path().to_owned(),
-            },
-            Tenancy::Multi,
-        )
-        .unwrap()
+        gate_of(enabled, file.path())
+    }
+
+    fn gate_of(enabled: bool, file: &std::path::Path) -> Arc<Gate> {
+        let mut config = Config::default();
+        config.auth.enabled = enabled;
+        config.auth.file = file.to_owned();
+        Gate::open(&config).unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_read_ends_when_its_caller_loses_the_tenant() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), CALLERS).unwrap();
+        let endless = || async { Body::from_stream(stream::pending::<std::io::Result<String>>()) };
+        let router = Router::new()
+            .route("/api/v1/sql", get(endless))
+            .route("/api/v1/query", get(std::future::pending::<()>));
+        let router = gate_of(true, file.path()).guard(router, Speaks::Http);
+        let ask = |path: &str, token: &str| {
+            let request = http::Request::get(path)
+                .header("authorization", format!("Bearer {token}"))
+                .header(TENANT, "a");
+            router.clone().oneshot(request.body(Body::empty()).unwrap())
+        };
+        let rows = |answer: Response| answer.into_body().into_data_stream();
+        let mut revoked = rows(ask("/api/v1/sql", "reader").await.unwrap());
+        let mut kept = rows(ask("/api/v1/sql", "both").await.unwrap());
+        let mut running = Box::pin(ask("/api/v1/query", "reader"));
+        assert!((&mut running).now_or_never().is_none());
+
+        let moved = CALLERS.replace("reader, tenants: [a]", "reader, tenants: [b]");
+        crate::identity::remember(&moved, file.path()).unwrap();
+        assert!(revoked.next().await.unwrap().is_err());
+        assert_eq!(running.await.unwrap().status(), StatusCode::FORBIDDEN);
+        assert!(kept.next().now_or_never().is_none());
     }
 
     /// Builds routes that answer with the tenants that reach them.

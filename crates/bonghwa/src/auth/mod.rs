@@ -2,8 +2,10 @@
 //! permissions. Each route requires a permission. A gate checks it on every public listener.
 //!
 //! `gate::Gate` looks up a request's path in [`routes`] and its caller in [`callers`]. It then
-//! decides whether the request may proceed, and for which tenants.
+//! decides whether the request may proceed, and for which tenants. [`browsers`] refuses the pages
+//! of other sites, with or without authentication.
 
+pub mod browsers;
 mod callers;
 mod file;
 mod gate;

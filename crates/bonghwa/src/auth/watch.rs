@@ -5,8 +5,8 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use bonghwa_cluster::seam;
-use parking_lot::RwLock;
 use prometheus::{IntGauge, register_int_gauge};
+use tokio::sync::watch;
 
 use super::callers::{Callers, Digest};
 use super::file::{self, FileError};
@@ -22,15 +22,15 @@ static BROKEN: LazyLock<Option<IntGauge>> = LazyLock::new(|| {
 
 /// The callers from the newest valid version of the file.
 pub(super) struct Watched {
-    callers: Arc<RwLock<Arc<Callers>>>,
+    callers: watch::Receiver<Arc<Callers>>,
     _task: seam::Task,
 }
 
 impl Watched {
     /// Reads the file, which must be valid now. Later invalid versions are reported and ignored.
     pub(super) fn open(path: &Path) -> Result<Self, FileError> {
-        let callers = Arc::new(RwLock::new(Arc::new(file::read(path)?)));
-        let task = seam::spawn(follow(path.to_owned(), callers.clone()));
+        let (sender, callers) = watch::channel(Arc::new(file::read(path)?));
+        let task = seam::spawn(follow(path.to_owned(), sender));
         Ok(Watched {
             callers,
             _task: task,
@@ -38,11 +38,16 @@ impl Watched {
     }
 
     pub(super) fn current(&self) -> Arc<Callers> {
-        self.callers.read().clone()
+        self.callers.borrow().clone()
+    }
+
+    /// Returns a receiver for the current and all later versions.
+    pub(super) fn subscribe(&self) -> watch::Receiver<Arc<Callers>> {
+        self.callers.clone()
     }
 }
 
-async fn follow(path: PathBuf, callers: Arc<RwLock<Arc<Callers>>>) {
+async fn follow(path: PathBuf, callers: watch::Sender<Arc<Callers>>) {
     // An inner `None` means unreadable. The first poll always reloads, because the file may have
     // changed since it was opened.
     let mut seen: Option<Option<Digest>> = None;
@@ -66,7 +71,7 @@ async fn follow(path: PathBuf, callers: Arc<RwLock<Arc<Callers>>>) {
             match read {
                 Ok(read) => {
                     let count = read.callers.len();
-                    *callers.write() = Arc::new(read);
+                    callers.send_replace(Arc::new(read));
                     tracing::info!(file = %path.display(), callers = count, "auth.file is read");
                 }
                 Err(error) => {

@@ -1,6 +1,7 @@
 //! The HTTP API of a running server, as the commands call it.
 
 use anyhow::{Context, Result, bail};
+use bonghwa_promconfig::shown_url;
 use clap::Args;
 use reqwest::{RequestBuilder, Response};
 use serde_json::Value;
@@ -67,7 +68,8 @@ impl Address {
         let response = request
             .send()
             .await
-            .with_context(|| format!("no server answers at {}", self.address))?;
+            .map_err(reqwest::Error::without_url)
+            .with_context(|| format!("no server answers at {}", shown_url(&self.address)))?;
         let status = response.status();
         if status.is_success() || status == reqwest::StatusCode::SWITCHING_PROTOCOLS {
             return Ok(response);

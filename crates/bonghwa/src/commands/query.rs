@@ -1,6 +1,6 @@
 //! `bonghwa query`: asks a running server.
 
-use std::io::Write;
+use std::io::{IsTerminal, Write};
 
 use anyhow::{Context, Result};
 use clap::{Subcommand, ValueEnum};
@@ -20,6 +20,9 @@ pub enum QueryCommand {
         /// How to print the answer.
         #[arg(long, short, value_enum, default_value_t = Output::Table)]
         output: Output,
+        /// In CSV, put an apostrophe before each cell that a spreadsheet would run as a formula.
+        #[arg(long)]
+        escape_formulas: bool,
         #[command(flatten)]
         address: Address,
     },
@@ -46,12 +49,13 @@ pub enum Output {
 
 /// Runs a query and prints its answer.
 pub async fn run(command: QueryCommand) -> Result<()> {
-    let (query, output, address) = match command {
+    let (query, output, escape_formulas, address) = match command {
         QueryCommand::Sql {
             query,
             output,
+            escape_formulas,
             address,
-        } => (query, output, address),
+        } => (query, output, escape_formulas, address),
         QueryCommand::Promql(args) => return promql::run(args).await,
         QueryCommand::Logql(args) => return logql::query(args).await,
         QueryCommand::Traceql(args) => return traceql::query(args).await,
@@ -61,15 +65,24 @@ pub async fn run(command: QueryCommand) -> Result<()> {
         Output::Json => "application/json",
         Output::Csv => "text/csv",
     };
+    // Older servers refuse an unknown field, so it is sent only on request.
+    let mut body = serde_json::json!({ "query": query });
+    if escape_formulas {
+        body["escape_formulas"] = true.into();
+    }
     let request = address
         .post("/api/v1/sql")
         .header("accept", accept)
-        .json(&serde_json::json!({ "query": query }));
+        .json(&body);
     let response = address.send(request).await?;
     if let Output::Table = output {
         let text = response.text().await?;
         let rows: Result<Vec<Row>, _> = text.lines().map(serde_json::from_str).collect();
         return table::print(&rows.context("the answer is no JSON")?);
+    }
+    if std::io::stdout().is_terminal() {
+        print!("{}", response.text().await?.replace("\r\n", "\n"));
+        return Ok(());
     }
     let mut body = response.bytes_stream();
     let mut out = std::io::stdout().lock();

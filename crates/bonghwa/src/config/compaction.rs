@@ -7,7 +7,8 @@ use bonghwa_compactor::{CompactorOptions, Retention, SignalRetention, StreamRete
 use bonghwa_protocol::v1;
 use serde::{Deserialize, Serialize};
 
-use crate::units::{Size, Time};
+use super::Budget;
+use crate::units::{AutoSize, Size, Time};
 
 /// The compactor.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -21,8 +22,8 @@ pub struct Compaction {
     /// How long the compactor waits for late records after a window ends, before it compacts the
     /// window.
     pub settle: Time,
-    /// Memory limit for one compaction job.
-    pub memory_bytes: Size,
+    /// Memory limit for one compaction job. `auto`: at most 256MiB.
+    pub memory_bytes: AutoSize,
     /// Maximum number of compaction jobs that run at once on this node.
     pub concurrency: usize,
     /// Objects that compaction replaced are deleted after this time. It must be longer than any
@@ -35,7 +36,7 @@ pub struct Compaction {
 }
 
 /// How long rows are kept. A time of 0 keeps them for ever.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Keep {
     /// Retention for tenants that have no entry in `retention.tenants`.
@@ -45,6 +46,14 @@ pub struct Keep {
     /// Rules that give matching log records their own retention. If several rules match, the
     /// longest retention applies.
     pub streams: Vec<KeepStream>,
+    /// The oldest blocks are removed while all blocks together are larger than this. 0: no limit.
+    pub max_bytes: Size,
+    /// The oldest blocks are removed while their disk has less free space than this. It needs an
+    /// `object_store` in a directory. 0: no limit.
+    pub min_free_bytes: Size,
+    /// A stricter retention starts to delete only after this time. Until then, the earlier setting
+    /// undoes the change.
+    pub undo_period: Time,
 }
 
 /// Retention per signal. 0: forever.
@@ -104,11 +113,24 @@ impl Default for Compaction {
             interval: Time(options.interval),
             windows: options.windows.into_iter().map(Time).collect(),
             settle: Time(options.settle),
-            memory_bytes: Size(options.memory_bytes),
+            memory_bytes: AutoSize(None),
             concurrency: options.concurrency,
             grace: Time(options.grace),
             orphan_age: Time(options.orphan_age),
             scrub_period: Time(options.scrub_period),
+        }
+    }
+}
+
+impl Default for Keep {
+    fn default() -> Self {
+        Keep {
+            default: KeepSignals::default(),
+            tenants: BTreeMap::new(),
+            streams: Vec::new(),
+            max_bytes: Size(0),
+            min_free_bytes: Size(0),
+            undo_period: Time(Duration::from_secs(24 * 3600)),
         }
     }
 }
@@ -126,17 +148,18 @@ impl Default for KeepSignals {
 
 impl Compaction {
     /// Returns the role's options.
-    pub fn options(&self, keep: &Keep) -> CompactorOptions {
+    pub(super) fn options(&self, keep: &Keep, budget: &Budget) -> CompactorOptions {
         CompactorOptions {
             interval: self.interval.0,
             windows: self.windows.iter().map(|window| window.0).collect(),
             settle: self.settle.0,
-            memory_bytes: self.memory_bytes.0,
+            memory_bytes: budget.compaction_job,
             concurrency: self.concurrency,
             grace: self.grace.0,
             orphan_age: self.orphan_age.0,
             scrub_period: self.scrub_period.0,
             retention: keep.retention(),
+            undo_period: keep.undo_period.0,
             ..CompactorOptions::default()
         }
     }
@@ -171,7 +194,34 @@ impl Keep {
             default,
             tenants,
             streams: self.streams.iter().map(KeepStream::rule).collect(),
+            max_bytes: Some(self.max_bytes.0 as u64).filter(|bytes| *bytes > 0),
+            min_free_bytes: Some(self.min_free_bytes.0 as u64).filter(|bytes| *bytes > 0),
+            earlier: Vec::new(),
         }
+    }
+
+    /// Returns every configured time with its key.
+    pub(super) fn times(&self) -> Vec<(String, Time)> {
+        let KeepSignals {
+            logs,
+            metrics,
+            traces,
+        } = self.default;
+        let mut sections = vec![("default".to_owned(), [logs, metrics, traces].map(Some))];
+        for (name, own) in &self.tenants {
+            let times = [own.logs, own.metrics, own.traces];
+            sections.push((format!("tenants.{name}"), times));
+        }
+        let mut all = Vec::new();
+        for (section, times) in sections {
+            for (signal, time) in ["logs", "metrics", "traces"].into_iter().zip(times) {
+                all.extend(time.map(|time| (format!("retention.{section}.{signal}"), time)));
+            }
+        }
+        for (at, stream) in self.streams.iter().enumerate() {
+            all.push((format!("retention.streams[{at}].keep"), stream.keep));
+        }
+        all
     }
 }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use bonghwa_block::CacheOptions;
 use serde_json::{Map, Value};
 
-use super::Config;
+use super::{Config, Memory};
 use crate::roles::Roles;
 use crate::units::Size;
 
@@ -208,15 +208,28 @@ fn check(config: &Config) -> Result<(), ConfigError> {
             "0 partitions take no data: 1 is the least".into(),
         );
     }
-    if config.ingester.head_bytes.0 < config.ingester.flush_bytes.0 {
-        let message = format!(
-            "{} is less than ingester.flush_bytes ({})",
-            config.ingester.head_bytes, config.ingester.flush_bytes
-        );
+    let budget = config.budget();
+    if budget.heads < budget.flush {
+        let (heads, flush) = (Size(budget.heads), Size(budget.flush));
+        let message = format!("{heads} is less than ingester.flush_bytes ({flush})");
         return error("ingester.head_bytes", message);
     }
-    if let Err(message) = config.compactor.options(&config.retention).check() {
+    if let Some(limit @ ..Memory::MIN_BYTES) = config.memory.limit.0 {
+        let (limit, least) = (Size(limit), Size(Memory::MIN_BYTES));
+        let message = format!("{limit} is too little to run: give `auto`, or {least} or more");
+        return error("memory.limit", message);
+    }
+    if let Err(message) = config.compactor_options().check() {
         return error("compactor", message);
+    }
+    if config.retention.min_free_bytes.0 > 0 && !config.object_store_url().starts_with("file:") {
+        let message = "only an object_store in a directory has free space: use retention.max_bytes";
+        return error("retention.min_free_bytes", message.into());
+    }
+    if let Some(host) = config.allowed_hosts.iter().find(|h| h.contains([':', '/'])) {
+        let message =
+            format!("{host:?} is no host name: leave out the scheme, the port and the path");
+        return error("allowed_hosts", message);
     }
     if config.auth.enabled && config.auth.file.as_os_str().is_empty() {
         return error(
@@ -224,7 +237,7 @@ fn check(config: &Config) -> Result<(), ConfigError> {
             "it is empty, and auth.enabled asks for callers: name a file that lists them".into(),
         );
     }
-    if let Err(message) = config.scrape.options(config.cluster.unreachable_after.0) {
+    if let Err(message) = config.scraper_options() {
         return error("scrape.tenant", message);
     }
     let token = &config.telemetry.otlp_token;
@@ -592,6 +605,12 @@ mod tests {
             ),
             ("query: 5", "`query`: 5 stands where a section"),
             ("a: [", "FILE: "),
+            ("memory: {limit: 512}", "`memory.limit`: 512B is too little"),
+            ("allowed_hosts: ['a:80']", "`allowed_hosts`: \"a:80\" is no"),
+            (
+                "{object_store: 's3://b', retention: {min_free_bytes: 1GiB}}",
+                "`retention.min_free_bytes`: only an object_store in a",
+            ),
             ("auth: {enabled: true}", "`auth.file`: it is empty"),
             ("auth: {callers: []}", "FILE: unknown key `auth.callers`"),
             (
@@ -673,6 +692,15 @@ mod tests {
             (false, 2),
             "{shown}"
         );
+    }
+
+    #[test]
+    fn secrets_in_urls_are_not_shown() {
+        let text = "telemetry: {otlp_endpoint: 'http://ann:hush@own:4318'}
+probes: ['https://shop/health?token=hush']";
+        let shown = from_yaml(text).unwrap().to_yaml();
+        assert!(!shown.contains("hush"), "{shown}");
+        assert!(shown.contains("http://<hidden>@own:4318"), "{shown}");
     }
 
     #[test]

@@ -7,7 +7,8 @@ use bonghwa_model::TenantId;
 use bonghwa_scraper::ScraperOptions;
 use serde::{Deserialize, Serialize};
 
-use crate::units::Size;
+use super::Budget;
+use crate::units::{AutoSize, Size};
 
 /// What is scraped, and how much memory that may take.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -24,8 +25,8 @@ pub struct Scrape {
     /// that sends more counts as down.
     pub max_body_bytes: Size,
     /// Memory limit for all scrape responses and the write requests built from them. A scrape waits
-    /// for memory until its timeout.
-    pub max_inflight_bytes: Size,
+    /// for memory until its timeout. `auto`: at most 256MiB.
+    pub max_inflight_bytes: AutoSize,
 }
 
 impl Default for Scrape {
@@ -34,7 +35,7 @@ impl Default for Scrape {
             config: PathBuf::new(),
             tenant: TenantId::default_tenant().as_str().into(),
             max_body_bytes: Size(64 << 20),
-            max_inflight_bytes: Size(256 << 20),
+            max_inflight_bytes: AutoSize(None),
         }
     }
 }
@@ -46,12 +47,16 @@ impl Scrape {
     }
 
     /// Returns the scraper's options; `patience` is how long meta may be silent.
-    pub fn options(&self, patience: Duration) -> Result<ScraperOptions, String> {
+    pub(super) fn options(
+        &self,
+        patience: Duration,
+        budget: &Budget,
+    ) -> Result<ScraperOptions, String> {
         Ok(ScraperOptions {
             config: self.config.clone(),
             tenant: TenantId::new(&self.tenant).map_err(|error| error.to_string())?,
             max_body_bytes: self.max_body_bytes.0,
-            max_inflight_bytes: self.max_inflight_bytes.0,
+            max_inflight_bytes: budget.scrapes,
             patience,
         })
     }

@@ -8,22 +8,20 @@ use http::{HeaderValue, Method, header};
 use tower::ServiceExt;
 use tower_http::cors::{AllowHeaders, AllowOrigin, CorsLayer};
 
+use crate::auth::browsers::{matches_any, patterns};
+
 /// Wraps a router that has its gate already, because a browser's `OPTIONS` carries no token.
 pub fn for_browsers(router: Router, origins: &[String]) -> Router {
     if origins.is_empty() {
         return router;
     }
-    let origins = Vec::from_iter(
-        origins
-            .iter()
-            .map(|origin| origin.trim_end_matches('/').to_lowercase()),
-    );
+    let origins = patterns(origins);
     // `sendBeacon` always asks for credentials. Only origins that are named get them.
     let credentials = !origins.iter().any(|origin| origin == "*");
     let is_allowed = move |origin: &HeaderValue, _: &_| {
         origin
             .to_str()
-            .is_ok_and(|origin| origins.iter().any(|allowed| matches(allowed, origin)))
+            .is_ok_and(|origin| matches_any(&origins, origin))
     };
     let cors = CorsLayer::new()
         .allow_origin(AllowOrigin::predicate(is_allowed))
@@ -44,14 +42,4 @@ pub fn for_browsers(router: Router, origins: &[String]) -> Router {
             router.oneshot(request)
         }
     })
-}
-
-/// One `*` stands for any text.
-fn matches(allowed: &str, origin: &str) -> bool {
-    match allowed.split_once('*') {
-        Some((start, end)) => origin
-            .strip_prefix(start)
-            .is_some_and(|rest| rest.ends_with(end)),
-        None => allowed == origin,
-    }
 }

@@ -9,7 +9,7 @@ use bonghwa_cluster::{ClusterView, MetaRouter, seam};
 use bonghwa_ingester::BlockStore;
 use bonghwa_meta::{Meta, MetaOptions};
 use bonghwa_protocol::{MetaClient, RemoteOptions};
-use bonghwa_replog::{Host, Store, StoreOptions};
+use bonghwa_replog::{Host, Store};
 use tokio::sync::watch;
 
 use super::PeerServices;
@@ -125,7 +125,7 @@ pub fn open_log(
     let path = config.data_dir.join("log");
     storage::create_directory(&path)
         .with_context(|| format!("data_dir: creating {}", path.display()))?;
-    let store = Store::open(&path, StoreOptions::default())
+    let store = Store::open(&path, config.store_options())
         .with_context(|| format!("opening the log in {}", path.display()))?;
     let transport = PeerTransport::new(remote.clone());
     Ok((

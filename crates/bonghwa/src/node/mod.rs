@@ -211,6 +211,7 @@ pub fn identity(config: &Config, roles: &Roles) -> Result<Identity> {
     if !roles.need(Need::Log) {
         return Ok(Identity::without_disk(config));
     }
+    crate::identity::lock_data_dir(config)?;
     bonghwa_replog::make_room(&config.data_dir.join("log"));
     Identity::of_disk(config)
 }

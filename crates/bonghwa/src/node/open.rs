@@ -172,10 +172,7 @@ impl Joined<'_> {
         if !self.roles.has("compactor") {
             return Ok(None);
         }
-        let (id, options) = (
-            self.member.identity.id,
-            self.config.compactor.options(&self.config.retention),
-        );
+        let (id, options) = (self.member.identity.id, self.config.compactor_options());
         let storage = Storage {
             store: storage::patient(self.config, &self.store)?,
             local_root: self.store.local_root.clone(),
@@ -190,10 +187,7 @@ impl Joined<'_> {
         let Some(writes) = writes.filter(|_| self.roles.has("scraper")) else {
             return Ok(None);
         };
-        let options = self
-            .config
-            .scrape
-            .options(self.config.cluster.unreachable_after.0);
+        let options = self.config.scraper_options();
         let (options, sink) = (
             options.map_err(Error::msg).context("scrape.tenant")?,
             Arc::new(ToDistributor(writes)),

@@ -432,6 +432,7 @@ fn deletes_and_retention() {
                 },
             )]),
             streams: vec![stream],
+            ..Default::default()
         },
         ..Default::default()
     };

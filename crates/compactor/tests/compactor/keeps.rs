@@ -211,6 +211,7 @@ fn retention_takes_blocks_and_streams() {
                 },
                 keep: years(1),
             }],
+            ..Default::default()
         };
         let compactor = world.compactor(
             "n1",
@@ -339,5 +340,75 @@ fn orphans_go() {
         let paths = world.store.paths().await;
         assert!(!paths.contains(&abandoned.path) && paths.contains(&pending.path));
         assert_eq!(world.seen().await, before);
+    });
+}
+
+/// Flushes a block of each signal, twice.
+async fn six_blocks() -> World {
+    let mut rng = StdRng::seed_from_u64(3);
+    let mut world = World::new().await;
+    for signal in Signal::ALL.into_iter().chain(Signal::ALL) {
+        let batches = support::batches(signal, &mut rng);
+        world.flush(signal, &batches, &Default::default()).await;
+    }
+    world
+}
+
+#[test]
+fn a_stricter_retention_can_be_undone_for_a_day() {
+    run(async {
+        let world = six_blocks().await;
+        let (start, all) = (seam::unix_nanos(), world.seen().await);
+        // Each call is a restart, so only meta remembers the earlier setting.
+        let rows_after = async |hours: i64, logs: Option<Duration>| {
+            let mut options = CompactorOptions {
+                undo_period: Duration::from_secs(24 * 3600),
+                ..Default::default()
+            };
+            options.retention.default.logs = logs;
+            let compactor = world.compactor("n1", options);
+            without_errors(compactor.run_once(start + hours * HOUR).await);
+            world.seen().await
+        };
+        let mistake = Some(Duration::from_secs(13 * 60));
+        assert_eq!(rows_after(0, None).await, all);
+        assert_eq!(world.catalog().records().bytes(), 0);
+
+        assert_eq!(rows_after(1, mistake).await, all);
+        assert_eq!(rows_after(24, mistake).await, all);
+        assert_eq!(rows_after(25, None).await, all);
+
+        // The same change again gets a whole day again.
+        assert_eq!(rows_after(30, mistake).await, all);
+        assert_eq!(rows_after(53, mistake).await, all);
+        assert!(rows_after(54, mistake).await.len() < all.len());
+    });
+}
+
+#[test]
+fn a_size_limit_drops_the_oldest_blocks_and_no_more() {
+    run(async {
+        let (world, now) = (six_blocks().await, seam::unix_nanos());
+        let limited = |max_bytes| {
+            let mut options = CompactorOptions::default();
+            options.retention.max_bytes = max_bytes;
+            world.compactor("n1", options)
+        };
+        let oldest_first = || {
+            let age = |block: &v1::Block| block.tenants.iter().map(|rows| rows.max_time).max();
+            let catalog = world.catalog();
+            let blocks = catalog.blocks().map(|b| (age(b), b.path.clone(), b.bytes));
+            let mut blocks = Vec::from_iter(blocks);
+            blocks.sort();
+            blocks
+        };
+        without_errors(limited(None).run_once(now).await);
+        let before = oldest_first();
+        let without_two: u64 = before[2..].iter().map(|(.., bytes)| bytes).sum();
+
+        without_errors(limited(Some(without_two)).run_once(now).await);
+        assert_eq!(oldest_first(), before[2..]);
+        without_errors(limited(Some(without_two - 1)).run_once(now).await);
+        assert_eq!(oldest_first(), before[3..]);
     });
 }

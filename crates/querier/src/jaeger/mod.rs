@@ -93,6 +93,8 @@ async fn operations(Path(service): Path<String>, call: Call) -> Result {
 async fn trace(Path(id): Path<String>, mut call: Call) -> Result {
     let found = traces::find(&call.querier, &call.params.headers, &id, None).await?;
     call.partial = found.partial;
+    // The response copies the text.
+    found.memory.reserve(2 * traces::json_bytes(&found.trace))?;
     answer(
         &call,
         &[written(usize::MAX, move || model::trace(&found.trace, found.is_cut)).await?],
@@ -130,7 +132,9 @@ async fn search(mut call: Call) -> Result {
         let Some(trace) = whole.trace else {
             continue;
         };
+        whole.memory.reserve(traces::json_bytes(&trace))?;
         let text = written(usize::MAX, move || model::trace(&trace, whole.is_cut)).await?;
+        call.reserve(2 * text.len())?;
         bytes += text.len();
         if bytes > MAX_BYTES {
             return Err(wrong(

@@ -55,6 +55,7 @@ impl Call {
                 time,
                 limit: MAX_SERIES,
                 stats: Some(self.stats(series)),
+                memory: self.memory.clone(),
             },
             &self.partial,
         )

@@ -8,6 +8,7 @@ mod query;
 mod reads;
 mod status;
 mod tail;
+mod tail_permits;
 
 use axum::Router;
 use axum::handler::Handler;
@@ -15,7 +16,7 @@ use axum::routing::{MethodRouter, get};
 
 use crate::Querier;
 
-pub use tail::Closing;
+pub use tail::{Closing, Revoked};
 
 pub(crate) fn routes() -> Router<Querier> {
     let api = Router::new()

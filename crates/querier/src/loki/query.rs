@@ -146,6 +146,8 @@ async fn spaced(call: &mut Call, mut query: LinesQuery, interval: i64) -> Result
                 lines.push(line);
             }
         }
+        // Each page is a new query, so the lines so far are reserved again, with their copy.
+        call.reserve(2 * bytes)?;
         if bytes > MAX_BYTES {
             return Err(wrong(
                 "limit",

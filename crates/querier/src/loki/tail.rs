@@ -2,6 +2,7 @@
 //! slow, the oldest lines are dropped, and the next message lists them.
 
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -12,9 +13,8 @@ use bonghwa_logql::{Category, Line, Selector};
 use bonghwa_query::{Direction, LinesQuery, Positions, QueryError, Round};
 use futures::future::{BoxFuture, Shared};
 use futures::{FutureExt, Sink, SinkExt, StreamExt};
-use http::{HeaderMap, StatusCode, header};
 use hyper_util::rt::TokioIo;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Notify;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::handshake::server::create_response_with_body;
@@ -22,6 +22,7 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 
 use super::answers::{CATEGORIZED, labels, streams};
+use super::tail_permits::TailPermits;
 use crate::Querier;
 use crate::call::{Call, HOUR, Result, SECOND, wrong};
 use crate::error::ApiError;
@@ -34,44 +35,41 @@ const STALLED: Duration = Duration::from_secs(300);
 /// The maximum number of lines that a live tail fetches in one poll. If more arrived, only the
 /// newest are sent.
 const ROUND_LINES: usize = 10_000;
-const QUEUE_BYTES: usize = 8 << 20;
+/// The size of the queue. It shrinks if the queues of 64 tails would need more than all queries.
+const QUEUE_BYTES: RangeInclusive<usize> = 1 << 20..=8 << 20;
 const MESSAGE_BYTES: usize = 256 << 10;
 /// The maximum size of the list of dropped lines in a live tail message. Further dropped lines are
 /// only counted.
 const DROPPED_BYTES: usize = 128 << 10;
 
-static TAILS: Semaphore = Semaphore::const_new(32);
+static TAILS: TailPermits = TailPermits::new();
 
 /// A future, attached to the request, that completes when the server wants to close the WebSocket.
 #[derive(Clone)]
 pub struct Closing(pub Shared<BoxFuture<'static, ()>>);
 
+/// A future, attached to the request, that completes when the caller may no longer read.
+#[derive(Clone)]
+pub struct Revoked(pub Shared<BoxFuture<'static, ()>>);
+
+impl Revoked {
+    /// What the caller is told.
+    pub const MESSAGE: &str = "auth.file has changed, and no longer allows this read";
+}
+
 pub(super) async fn tail(State(querier): State<Querier>, mut request: Request) -> Result {
     let response = create_response_with_body(&request, Body::empty);
     let response = response
         .map_err(|error| ApiError::bad(format!("{error}: connect with a WebSocket client")))?;
-    if is_foreign(request.headers()) {
-        let message =
-            "a page of another origin may not tail logs: send no Origin, or one that equals Host";
-        return Err(ApiError::new(StatusCode::FORBIDDEN, "forbidden", message).into());
-    }
-    let (upgrade, closing) = (
-        hyper::upgrade::on(&mut request),
-        request.extensions_mut().remove::<Closing>(),
-    );
+    let upgrade = hyper::upgrade::on(&mut request);
+    let closing = request.extensions_mut().remove::<Closing>();
+    let revoked = request.extensions_mut().remove::<Revoked>();
     let call = Call::from_request(request, &querier).await?;
     let delay = call.duration("delay_for")?.unwrap_or(0);
     if delay > 5 * SECOND {
         return Err(wrong("delay_for", "it may be at most 5 seconds"));
     }
-    let full = |_| {
-        ApiError::new(
-            StatusCode::TOO_MANY_REQUESTS,
-            "busy",
-            "this querier serves 32 tails already: close one",
-        )
-    };
-    let permit = TAILS.try_acquire().map_err(full)?;
+    let permit = TAILS.take(call.tenants.first())?;
     let (selector, limit) = (
         Selector::parse(call.params.query()?)?.into(),
         call.limit("limit", 100)?,
@@ -91,10 +89,14 @@ pub(super) async fn tail(State(querier): State<Querier>, mut request: Request) -
         .engine
         .follow(&call.tenants, query.clone(), None)
         .await?;
+    let share = querier.engine.total_memory_bytes() / 64;
     let live = Live {
         call,
         delay,
-        queue: Mutex::default(),
+        queue: Mutex::new(Queue {
+            capacity: share.clamp(*QUEUE_BYTES.start(), *QUEUE_BYTES.end()),
+            ..Queue::default()
+        }),
         changed: Notify::new(),
     };
     live.change(|queue| queue.add(lines));
@@ -116,6 +118,9 @@ pub(super) async fn tail(State(querier): State<Querier>, mut request: Request) -
             () = closing.map_or(futures::future::pending().boxed(), |closing| closing.0.boxed()) => {
                 (CloseCode::Away, "the server is stopping: connect again".to_owned())
             }
+            () = revoked.map_or(futures::future::pending().boxed(), |revoked| revoked.0.boxed()) => {
+                (CloseCode::Policy, Revoked::MESSAGE.to_owned())
+            }
         };
         // A WebSocket close frame has room for a reason of 123 bytes.
         reason.truncate(reason.floor_char_boundary(123));
@@ -130,17 +135,6 @@ pub(super) async fn tail(State(querier): State<Querier>, mut request: Request) -
     };
     seam::spawn(serve).detach();
     Ok(response)
-}
-
-/// Browsers let any page open a WebSocket to any server, so the server must check the page's
-/// origin.
-fn is_foreign(headers: &HeaderMap) -> bool {
-    let text = |name| {
-        headers
-            .get(name)
-            .map(|value| value.to_str().unwrap_or_default())
-    };
-    text(header::ORIGIN).is_some_and(|origin| origin.split("://").nth(1) != text(header::HOST))
 }
 
 struct Live {
@@ -232,6 +226,8 @@ impl Live {
 struct Queue {
     lines: VecDeque<Line>,
     bytes: usize,
+    /// Above this many bytes, the oldest lines are dropped.
+    capacity: usize,
     /// The first dropped lines as JSON objects, each followed by a comma.
     dropped: String,
     dropped_count: usize,
@@ -246,7 +242,7 @@ impl Queue {
         self.bytes += newest_first.iter().map(bytes_of).sum::<usize>();
         self.lines.extend(newest_first.into_iter().rev());
         self.lines.make_contiguous().sort_by_key(|line| line.time);
-        while self.bytes > QUEUE_BYTES
+        while self.bytes > self.capacity
             && let Some(line) = self.take(i64::MAX)
         {
             self.note_dropped(&line);

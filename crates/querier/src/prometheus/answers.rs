@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use axum::response::{IntoResponse, Response};
 use bonghwa_cluster::seam;
+use bonghwa_query::AnswerMemory;
 use bonghwa_timeseries::number::{self, format_seconds};
-use bonghwa_timeseries::{Annotations, Answer, Point, Sample, SeriesPoints, Stats, Value};
+use bonghwa_timeseries::{Annotations, Answer, Labels, Point, Sample, SeriesPoints, Stats, Value};
 use http::{StatusCode, header};
 use serde_json::json;
 
@@ -19,6 +20,8 @@ use crate::partial::Partial;
 const FEW: usize = 4096;
 /// The approximate size of one value and its timestamp in the response, in bytes.
 const VALUE_BYTES: usize = 32;
+/// The same for a native histogram with ten buckets.
+const HISTOGRAM_BYTES: usize = 512;
 /// The maximum number of warnings, and of info messages, in a response. Prometheus has the same
 /// limit.
 const MOST_ANNOTATIONS: usize = 10;
@@ -36,6 +39,8 @@ pub(crate) struct Shape {
     pub(crate) limit: usize,
     /// The query statistics to report.
     pub(crate) stats: Option<serde_json::Value>,
+    /// The query's memory, in which the response is reserved.
+    pub(crate) memory: Option<AnswerMemory>,
 }
 
 /// The query statistics to report.
@@ -112,16 +117,10 @@ pub(crate) async fn query(
         warnings, infos, ..
     } = &answer.annotations;
     let (mut warnings, infos) = (shortened(warnings, "warning"), shortened(infos, "info"));
-    let (series, values) = match &answer.value {
-        Value::Vector(samples) => (samples.len(), samples.len()),
-        Value::Matrix(series) => (
-            series.len(),
-            series
-                .iter()
-                .map(|one| 1 + one.floats.len() + one.histograms.len())
-                .sum(),
-        ),
-        Value::Scalar(_) | Value::String(_) => (0, 0),
+    let series = match &answer.value {
+        Value::Vector(samples) => samples.len(),
+        Value::Matrix(series) => series.len(),
+        Value::Scalar(_) | Value::String(_) => 0,
     };
     let shown = if shape.limit > 0 && series > shape.limit {
         warnings.push(TRUNCATED.to_owned());
@@ -129,8 +128,12 @@ pub(crate) async fn query(
     } else {
         series
     };
-    let body = written(values, move || {
-        let mut body = String::with_capacity(START.len() + (values + 8) * VALUE_BYTES);
+    let bytes = estimated_bytes(&answer.value, shown);
+    if let Some(memory) = &shape.memory {
+        memory.reserve(bytes).map_err(ApiError::prometheus)?;
+    }
+    let body = written(bytes / VALUE_BYTES, move || {
+        let mut body = String::with_capacity(START.len() + 8 * VALUE_BYTES + bytes);
         body += &format!(
             r#"{START}{{"resultType":"{}","result":"#,
             kind(&answer.value)
@@ -143,6 +146,28 @@ pub(crate) async fn query(
         body
     });
     Ok(envelope(body.await?, warnings, infos, partial))
+}
+
+/// Estimates the size of the first `shown` series as JSON.
+fn estimated_bytes(value: &Value, shown: usize) -> usize {
+    let of_series = |labels: &Labels, floats: usize, histograms: usize| {
+        // Quotes and separators add less than the text itself.
+        2 * labels.bytes() + (1 + floats) * VALUE_BYTES + histograms * HISTOGRAM_BYTES
+    };
+    match value {
+        Value::Vector(samples) => samples[..shown]
+            .iter()
+            .map(|sample| match sample.point {
+                Point::Float(_) => of_series(&sample.labels, 1, 0),
+                Point::Histogram(_) => of_series(&sample.labels, 0, 1),
+            })
+            .sum(),
+        Value::Matrix(series) => series[..shown]
+            .iter()
+            .map(|one| of_series(&one.labels, one.floats.len(), one.histograms.len()))
+            .sum(),
+        Value::Scalar(_) | Value::String(_) => 0,
+    }
 }
 
 /// Truncates a list of warnings or info messages, and adds a note that says how many were omitted.

@@ -82,6 +82,7 @@ async fn answer(
         time: evaluated.start_ms,
         limit: params.limit()?,
         stats: None,
+        memory: None,
     };
     let stale = querier.stale();
     let answer = querier
@@ -95,6 +96,7 @@ async fn answer(
         )
         .await;
     let answer = answer.map_err(ApiError::prometheus)?;
+    shape.memory = Some(answer.memory.clone());
     let (queued, evaluating) = answer.took;
     if let Some(wanted) = params.get("stats") {
         let steps = Some(steps).filter(|_| wanted == "all");

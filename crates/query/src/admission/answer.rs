@@ -7,6 +7,7 @@ use bonghwa_cluster::seam;
 use bonghwa_model::TenantSet;
 use futures::future::BoxFuture;
 
+use super::delivery::AnswerMemory;
 use super::held::Bounds;
 use super::lifetime::Lifetime;
 use super::permits::Permit;
@@ -23,6 +24,8 @@ pub struct MetricsAnswer<T> {
     pub missing: Vec<String>,
     /// How long the query waited for its permit, and how long it then ran.
     pub took: (Duration, Duration),
+    /// The query's memory. Keep it until the response is written.
+    pub memory: AnswerMemory,
     _permit: Permit,
 }
 
@@ -59,13 +62,15 @@ impl Engine {
                 begins.get_or_init(seam::now);
                 ask(asking.clone(), of.clone(), left_out.clone(), lifetime)
             };
-            let (answer, _permit) = engine.limits.answer(tenants.first(), timeout, ask).await?;
+            let (answer, _permit, memory) =
+                engine.limits.answer(tenants.first(), timeout, ask).await?;
             let begun = begun.get().copied().unwrap_or(asked);
             let took = (begun - asked, seam::now() - begun);
             Ok(MetricsAnswer {
                 answer,
                 missing: missing.take(),
                 took,
+                memory,
                 _permit,
             })
         })

@@ -3,8 +3,11 @@
 //!
 //! Each query is charged for its peak usage, so small queries need no exact accounting. The memory
 //! of a rejected query counts as free shortly before the query releases it.
+//!
+//! The counts are estimates. So the process also measures its memory, and calls [`Pool::shed`] when
+//! it runs short.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, LazyLock, Weak};
 
 use bonghwa_timeseries::Memory;
@@ -18,6 +21,9 @@ use tokio::sync::watch;
 
 use crate::QueryError;
 use crate::range::evaluate::POINT_BYTES;
+
+/// The name of the limit for a query that does not fit into the empty pool.
+pub(crate) const POOL_BYTES: &str = "bytes";
 
 /// Queries reserve memory in units of this size, so most of them reserve only once.
 const PIECE: u64 = 1 << 20;
@@ -56,25 +62,35 @@ impl Pool {
         })
     }
 
-    /// Grows a query's reservation to `wanted` bytes. Returns whether that succeeded.
-    fn take(&self, asker: &Lease, wanted: u64) -> bool {
+    /// Returns the size of the pool in bytes.
+    pub(crate) fn limit(&self) -> u64 {
+        self.limit
+    }
+
+    /// Ends the largest query with this error, if it has reserved more than `spared` bytes.
+    /// Returns whether there was such a query.
+    pub(crate) fn shed(&self, spared: u64, error: QueryError) -> bool {
+        displace_largest(&self.leases.lock(), spared, error)
+    }
+
+    /// Grows a query's reservation to `wanted` bytes.
+    fn take(&self, asker: &Lease, wanted: u64) -> Result<(), QueryError> {
         let mut leases = self.leases.lock();
         let before = asker.taken.load(Relaxed);
         let more = wanted.saturating_sub(before);
-        if asker.check().is_err() {
-            return false;
+        asker.check()?;
+        if wanted > self.limit {
+            return Err(QueryError::Limit {
+                what: POOL_BYTES,
+                reached: wanted,
+                limit: self.limit,
+                key: "query.total_memory_bytes",
+            });
         }
-        if self.taken.load(Relaxed).saturating_add(more) > self.limit {
-            let largest = leases
-                .iter()
-                .filter_map(Weak::upgrade)
-                .max_by_key(|lease| lease.taken.load(Relaxed));
-            let Some(largest) = largest.filter(|lease| lease.taken.load(Relaxed) > wanted) else {
-                return false;
-            };
-            // The displaced query ends within moments, so its memory counts as free.
-            largest.displaced.send_replace(true);
-            largest.give_back();
+        let crowded = QueryError::Crowded(self.limit);
+        let is_full = self.taken.load(Relaxed).saturating_add(more) > self.limit;
+        if is_full && !displace_largest(&leases, wanted, crowded.clone()) {
+            return Err(crowded);
         }
         if before == 0 {
             leases.retain(|lease| lease.strong_count() > 0);
@@ -83,8 +99,22 @@ impl Pool {
         asker.taken.fetch_add(more, Relaxed);
         self.taken.fetch_add(more, Relaxed);
         HELD.add(more as i64);
-        true
+        Ok(())
     }
+}
+
+fn displace_largest(leases: &[Weak<Lease>], spared: u64, error: QueryError) -> bool {
+    let largest = leases
+        .iter()
+        .filter_map(Weak::upgrade)
+        .max_by_key(|lease| lease.taken.load(Relaxed));
+    let Some(largest) = largest.filter(|lease| lease.taken.load(Relaxed) > spared) else {
+        return false;
+    };
+    // The displaced query ends within moments, so its memory counts as free.
+    largest.displaced.send_replace(Some(error));
+    largest.give_back();
+    true
 }
 
 /// One query's reservation in the pool. It stays at the query's peak usage until it is dropped.
@@ -93,10 +123,10 @@ pub(crate) struct Lease {
     pool: Arc<Pool>,
     held: AtomicU64,
     taken: AtomicU64,
-    /// Whether the pool has refused a reservation.
-    refused: AtomicBool,
-    /// Whether the query must end, to make room for smaller queries.
-    displaced: watch::Sender<bool>,
+    /// Why the pool has refused a reservation, if it has.
+    refused: Mutex<Option<QueryError>>,
+    /// Why the query must end, if others need its memory.
+    displaced: watch::Sender<Option<QueryError>>,
     own: Weak<Lease>,
 }
 
@@ -116,11 +146,7 @@ impl Lease {
 
     /// Fails if the pool has canceled this query to make room for smaller ones.
     pub(crate) fn check(&self) -> Result<(), QueryError> {
-        if *self.displaced.borrow() {
-            Err(QueryError::Crowded(self.pool.limit))
-        } else {
-            Ok(())
-        }
+        self.displaced.borrow().clone().map_or(Ok(()), Err)
     }
 
     /// Runs the query's work until it is done, or until the pool cancels it to make room for
@@ -132,9 +158,10 @@ impl Lease {
         let mut displaced = self.displaced.subscribe();
         tokio::select! {
             biased;
-            done = work => Ok(done),
-            _ = displaced.wait_for(|displaced| *displaced) => Err(QueryError::Crowded(self.pool.limit)),
+            done = work => return Ok(done),
+            _ = displaced.wait_for(Option::is_some) => {}
         }
+        self.check().and(Err(QueryError::Crowded(self.pool.limit)))
     }
 
     fn give_back(&self) {
@@ -147,9 +174,7 @@ impl Lease {
     /// cannot know which limit it hit.
     pub(crate) fn explain(&self, error: QueryError) -> QueryError {
         match error {
-            QueryError::Memory { .. } if self.refused.load(Relaxed) => {
-                QueryError::Crowded(self.pool.limit)
-            }
+            QueryError::Memory { .. } => self.refused.lock().clone().unwrap_or(error),
             error => error,
         }
     }
@@ -158,11 +183,11 @@ impl Lease {
     /// fails.
     pub(crate) fn hold(&self, bytes: u64) -> Result<(), QueryError> {
         let held = self.held.fetch_add(bytes, Relaxed).saturating_add(bytes);
-        if held <= self.taken.load(Relaxed) || self.pool.take(self, held.next_multiple_of(PIECE)) {
+        if held <= self.taken.load(Relaxed) {
             return Ok(());
         }
-        self.refused.store(true, Relaxed);
-        Err(QueryError::Crowded(self.pool.limit))
+        let taken = self.pool.take(self, held.next_multiple_of(PIECE));
+        taken.inspect_err(|error| *self.refused.lock() = Some(error.clone()))
     }
 
     /// Subtracts `bytes` from the query's usage.
@@ -182,7 +207,19 @@ impl Drop for Lease {
 impl Memory for Lease {
     fn keep(&self, points: u64) -> Result<(), bonghwa_timeseries::Error> {
         let kept = self.hold(points.saturating_mul(POINT_BYTES as u64));
-        kept.map_err(|_| bonghwa_timeseries::Error::Crowded(self.pool.limit))
+        kept.map_err(|error| match error {
+            QueryError::Limit {
+                what,
+                reached,
+                limit,
+                ..
+            } => bonghwa_timeseries::Error::Limit {
+                what,
+                reached,
+                limit,
+            },
+            _ => bonghwa_timeseries::Error::Crowded(self.pool.limit),
+        })
     }
 
     fn let_go(&self, points: u64) {
@@ -267,5 +304,30 @@ mod tests {
         assert_eq!(pool.taken.load(Relaxed), 5 << 20);
         drop((one, other));
         assert_eq!(pool.taken.load(Relaxed), 0);
+    }
+
+    #[test]
+    fn a_query_that_can_never_fit_is_not_told_to_retry() {
+        let error = Lease::new(&Pool::new(10 << 20)).hold(11 << 20).unwrap_err();
+        assert!(!error.retryable(), "{error}");
+        assert!(error.to_string().contains("query.total_memory_bytes"));
+    }
+
+    #[test]
+    fn a_shortage_ends_the_largest_queries_and_spares_the_small() {
+        let pool = Pool::new(10 << 20);
+        let [small, middle, large] = [1, 2 << 20, 3 << 20].map(|bytes| {
+            let lease = Lease::new(&pool);
+            lease.hold(bytes).unwrap();
+            lease
+        });
+        let error = QueryError::ShortOfMemory(512 << 20);
+        assert!(pool.shed(PIECE, error.clone()));
+        assert_eq!(
+            (large.check(), middle.check()),
+            (Err(error.clone()), Ok(()))
+        );
+        assert!(pool.shed(PIECE, error.clone()) && !pool.shed(PIECE, error));
+        assert!(middle.check().is_err() && small.check().is_ok());
     }
 }

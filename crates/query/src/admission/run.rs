@@ -15,6 +15,7 @@ use futures::{StreamExt, stream};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::QueryError;
+use crate::admission::delivery::AnswerMemory;
 use crate::admission::lifetime::{Lifetime, Waiting};
 use crate::admission::memory_pool::Pool;
 use crate::admission::permits::{Permit, Permits};
@@ -123,15 +124,15 @@ impl Limits {
         )))
     }
 
-    /// Runs a query that has a single result, and returns the result with the permit. The permit
-    /// counts against the given tenant. Dropping the future cancels the query. Retries work as in
-    /// [`Limits::run`].
+    /// Runs a query that has a single result, and returns the result with its permit and memory.
+    /// The permit counts against the given tenant. Dropping the future cancels the query. Retries
+    /// work as in [`Limits::run`].
     pub(crate) async fn answer<T>(
         &self,
         tenant: &TenantId,
         timeout: Duration,
         ask: impl Fn(Arc<Lifetime>) -> BoxFuture<'static, Result<T, QueryError>>,
-    ) -> Result<(T, Permit), QueryError> {
+    ) -> Result<(T, Permit, AnswerMemory), QueryError> {
         let timeout = timeout.min(self.timeout);
         let lifetime = Lifetime::new(timeout, &self.pool);
         let _waiting = Waiting(lifetime.clone());
@@ -156,7 +157,7 @@ impl Limits {
         let answer = seam::timeout(lifetime.left(), asking)
             .await
             .unwrap_or(Err(QueryError::Timeout(timeout)))?;
-        Ok((answer, permit))
+        Ok((answer, permit, AnswerMemory::new(&lifetime.memory)))
     }
 
     async fn deliver(

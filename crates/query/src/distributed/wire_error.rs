@@ -19,7 +19,7 @@ impl fmt::Display for WireError {
             QueryError::Moved(what) => write!(f, "{MARK}moved{MARK}{what}"),
             QueryError::Unavailable(what) => write!(f, "{MARK}unavailable{MARK}{what}"),
             // The calling querier may still have free memory.
-            QueryError::Crowded(_) => write!(
+            QueryError::Crowded(_) | QueryError::ShortOfMemory(_) => write!(
                 f,
                 "{MARK}unavailable{MARK}a querier has no memory left: {}",
                 self.0

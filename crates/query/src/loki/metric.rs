@@ -27,6 +27,10 @@ use crate::{Caching, Engine, MetricsAnswer, QueryError};
 
 pub(crate) const NAME: &str = "logql";
 
+/// The memory of a series in one batch of rows, without its labels: its entry in the table, its
+/// place in the lists, and its first samples. Lines with trace ids are one series each.
+const BATCH_SERIES_BYTES: usize = 256;
+
 /// One evaluation of a metric query.
 struct LogQl {
     query: Arc<Metric>,
@@ -264,7 +268,7 @@ impl Sampler {
                 known.insert(key.clone(), series.len());
                 series.push(Labels::from_sorted(pairs));
                 charge
-                    .add(2 * key.len())
+                    .add(BATCH_SERIES_BYTES + 2 * key.len())
                     .map(|()| (series.len() - 1, value))
             },
         )?;

@@ -246,10 +246,35 @@ async fn evaluation_without_series_ends() {
 }
 
 #[tokio::test]
+async fn an_unread_answer_counts_until_it_is_displaced() {
+    let options = EngineOptions {
+        total_memory_bytes: 8 << 20,
+        ..Default::default()
+    };
+    let engine = &Cluster::with(options).await.engine;
+    let deliver = |mebibytes: usize| engine.deliver(vec![7; mebibytes << 20].into());
+    let unread = deliver(6).unwrap();
+    assert!(matches!(deliver(6).err(), Some(QueryError::Crowded(_))));
+
+    let chunks: Vec<_> = deliver(3).unwrap().map(Result::unwrap).collect().await;
+    assert_eq!(chunks.concat(), vec![7; 3 << 20]);
+    let last = unread.collect::<Vec<_>>().await.pop().unwrap();
+    assert!(matches!(last, Err(QueryError::Crowded(_))), "{last:?}");
+}
+
+#[tokio::test]
 async fn failures_on_data_are_execution_errors() {
     let cluster = limited(5_000, 64 << 20).await;
     let error = error(&cluster, "SELECT CAST(body AS BIGINT) FROM logs").await;
     assert!(matches!(error, QueryError::Execution(_)), "{error:?}");
+}
+
+#[tokio::test]
+async fn an_error_escapes_the_text_that_it_quotes() {
+    let cluster = limited(10, 64 << 20).await;
+    let cast = "SELECT CAST(chr(27) || '[2J' || chr(10) || body AS INT) FROM logs";
+    let message = error(&cluster, cast).await.to_string();
+    assert!(message.contains(r"\u{1b}[2J\n"), "{message:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -60,7 +60,8 @@ fn page(locale: Locale, title: &str, body: Markup) -> Response {
             "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'",
         ),
         // Anyone who knows an alert's URL can open it, so keep the URL out of referrers and caches.
-        (header::REFERRER_POLICY, "no-referrer"),
+        // With `no-referrer`, a form would send `Origin: null`, and the gate would refuse it.
+        (header::REFERRER_POLICY, "same-origin"),
         (header::CACHE_CONTROL, "no-store"),
     ];
     (headers, Html(page.into_string())).into_response()

@@ -268,7 +268,8 @@ fn check_url(url: &str) -> Result<(), String> {
     match url::Url::parse(url) {
         Ok(parsed) if matches!(parsed.scheme(), "http" | "https") && parsed.has_host() => Ok(()),
         _ => Err(format!(
-            "{url:?} is no URL: write http://HOST/PATH or https://HOST/PATH"
+            "{:?} is no URL: write http://HOST/PATH or https://HOST/PATH",
+            bonghwa_promconfig::shown_url(url)
         )),
     }
 }

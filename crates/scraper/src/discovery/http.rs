@@ -8,6 +8,7 @@ use bonghwa_cluster::seam;
 use super::{Found, Group, GroupSection, failed};
 use crate::config::HttpDiscovery;
 use bonghwa_promconfig::client::Client;
+use bonghwa_promconfig::shown_url;
 
 /// The maximum size of a response, in bytes.
 const MOST_BYTES: u64 = 64 << 20;
@@ -19,14 +20,15 @@ pub(super) async fn run(job: String, options: HttpDiscovery, found: Arc<Found>) 
         .refresh
         .min(Duration::from_secs(60))
         .max(Duration::from_secs(1));
+    let url = shown_url(&options.url);
     loop {
         match seam::timeout(timeout, ask(&client, &options)).await {
             Ok(Ok(groups)) => found.replace(groups),
-            Ok(Err(error)) => failed(&job, "http", &format!("{}: {error}", options.url)),
+            Ok(Err(error)) => failed(&job, "http", &format!("{url}: {error}")),
             Err(_) => failed(
                 &job,
                 "http",
-                &format!("{}: no answer within {timeout:?}", options.url),
+                &format!("{url}: no answer within {timeout:?}"),
             ),
         }
         seam::sleep(options.refresh).await;
@@ -58,7 +60,7 @@ async fn ask(client: &Client, options: &HttpDiscovery) -> Result<Vec<Group>, Str
     let body = bonghwa_promconfig::client::read_all(answer, MOST_BYTES).await?;
     let sections = super::read_json(&body)?;
     let group = |(at, section): (usize, GroupSection)| {
-        let mut group = section.group(format!("{}:{at}", options.url));
+        let mut group = section.group(format!("{}:{at}", shown_url(&options.url)));
         group.labels.set("__meta_url", options.url.clone());
         group
     };

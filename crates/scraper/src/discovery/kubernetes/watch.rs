@@ -149,7 +149,11 @@ impl<T: Object> Watch<T> {
             super::failed(
                 &self.job,
                 "kubernetes",
-                &format!("{}{}: {error}", self.server, self.path()),
+                &format!(
+                    "{}{}: {error}",
+                    bonghwa_promconfig::shown_url(&self.server),
+                    self.path()
+                ),
             );
             pause = if begun.elapsed() > WATCH {
                 RETRY.0
