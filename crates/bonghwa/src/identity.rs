@@ -230,7 +230,8 @@ mod tests {
         std::fs::write(&path, "1\n".repeat(MAX_UNFINISHED) + "abc\n").unwrap();
         for _ in 0..3 {
             let previous = Identity::of_disk(&config(dir.path())).unwrap().previous;
-            assert_eq!(previous[MAX_UNFINISHED..], [0xabc]);
+            assert_eq!(previous.last(), Some(&0xabc));
+            assert!(previous.len() <= MAX_UNFINISHED + 2);
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -29,8 +29,8 @@ const UNRESERVED_BYTES: usize = 8 << 20;
 pub(crate) struct Inflight {
     used: Mutex<Used>,
     limit: usize,
-    /// Whether the process is near its memory limit.
-    pub(crate) is_short: AtomicBool,
+    /// The bytes by which the process may grow before it is short of memory.
+    pub(crate) room: AtomicUsize,
 }
 
 #[derive(Default)]
@@ -51,7 +51,7 @@ impl Inflight {
         Arc::new(Inflight {
             used: Mutex::default(),
             limit,
-            is_short: AtomicBool::new(false),
+            room: AtomicUsize::new(usize::MAX),
         })
     }
 
@@ -95,7 +95,7 @@ impl Held {
         let fits = used.all <= limit.max(self.bytes);
         let fits_spare =
             of_tenant <= limit / LITTLE_SHARE && used.all <= limit + limit / SPARE_SHARE;
-        let is_short = self.inflight.is_short.load(Ordering::Relaxed);
+        let is_short = bytes > self.inflight.room.load(Ordering::Relaxed);
         let refusal = if is_short && self.bytes > BYTES_WHILE_SHORT {
             BodyError::ShortOfMemory
         } else if !fits && !fits_spare {
@@ -260,7 +260,9 @@ mod tests {
     #[test]
     fn a_shortage_refuses_only_large_requests() {
         let inflight = Inflight::new(32 * MIB);
-        inflight.is_short.store(true, Ordering::Relaxed);
+        inflight.room.store(2 * MIB, Ordering::Relaxed);
+        assert!(hold(&inflight, "a", 2 * MIB).unwrap().grow(MIB).is_ok());
+        inflight.room.store(0, Ordering::Relaxed);
         assert!(hold(&inflight, "a", MIB).is_ok());
         let refusal = hold(&inflight, "a", 3 * MIB).err();
         assert!(matches!(refusal, Some(BodyError::ShortOfMemory)));

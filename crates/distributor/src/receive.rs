@@ -37,6 +37,8 @@ use crate::{CountingOptions, TenantLimits, metrics};
 /// A request above this size is appended in chunks, so that each chunk fits into a message between
 /// nodes.
 const PIECE_BYTES: usize = 16 << 20;
+/// The pause before a chunk is offered to a full head again.
+const FLUSH_PAUSE: Duration = Duration::from_millis(500);
 
 /// Configuration of the distributor.
 #[derive(Clone, Debug)]
@@ -271,10 +273,10 @@ impl Receiver {
         })
     }
 
-    /// Tells the receiver whether the process is near its memory limit. If so, large requests are
-    /// refused.
-    pub fn set_short_of_memory(&self, is_short: bool) {
-        self.inflight.is_short.store(is_short, Ordering::Relaxed);
+    /// Tells the receiver by how many bytes the process may still grow. Large requests that need
+    /// more are refused.
+    pub fn set_memory_room(&self, bytes: usize) {
+        self.inflight.room.store(bytes, Ordering::Relaxed);
     }
 
     /// Handles a write request. After `Ok`, all records that were not rejected are durable and
@@ -315,13 +317,19 @@ impl Receiver {
         // lower for compressed bodies, because they expand.
         let plain = [encoding, request.message.encoding()] == [Encoding::Identity; 2];
         let large = message.len() > if plain { 256 << 10 } else { 32 << 10 };
+        // The decoded rows take about as much memory as the message. If its size is known, a
+        // refusal need not wait for a permit.
+        if plain {
+            held.grow(message.len())?;
+        }
         let rates = self.rates(&tenant);
         let mut decode = || {
             let limit = self.options.max_decompressed_bytes;
             let message = decompress(encoding, message, limit, &mut held)?;
             let message = decompress(request.message.encoding(), &message, limit, &mut held)?;
-            // The decoded rows take about as much memory as the message.
-            held.grow(message.len())?;
+            if !plain {
+                held.grow(message.len())?;
+            }
             if !Limits::counts_items(signal) {
                 self.admit(&tenant, signal, message.len())?;
             }
@@ -500,12 +508,8 @@ impl Receiver {
                 });
                 let all = Vec::from_iter(0..decoded.batch.rows() as u32);
                 for (number, piece) in (1..).zip(all.chunks((rows as usize).div_ceil(pieces))) {
-                    self.append(
-                        tenant,
-                        name ^ number,
-                        seam::in_place(|| decoded.batch.take(piece)),
-                    )
-                    .await?;
+                    self.append_chunk(tenant, name ^ number, &decoded.batch, piece)
+                        .await?;
                 }
             }
             self.count_spans(tenant, uncounted);
@@ -514,6 +518,28 @@ impl Receiver {
                 .inc_by(rows);
         }
         Ok(outcome)
+    }
+
+    /// Appends some rows of a large request. Its earlier chunks can fill a small head, so it waits
+    /// for their flush. The sender would otherwise have to send the whole request again.
+    async fn append_chunk(
+        &self,
+        tenant: &TenantId,
+        name: u128,
+        batch: &Batch,
+        rows: &[u32],
+    ) -> Result<(), ReceiveError> {
+        let deadline = seam::now() + self.options.append_timeout;
+        loop {
+            let chunk = seam::in_place(|| batch.take(rows));
+            match self.append(tenant, name, chunk).await {
+                Err(ReceiveError::Append(RpcError {
+                    kind: RpcErrorKind::Overloaded { .. },
+                    ..
+                })) if seam::now() < deadline => seam::sleep(FLUSH_PAUSE).await,
+                appended => return appended,
+            }
+        }
     }
 
     /// Appends all parts of a batch. If a partition was sealed meanwhile, its part is routed again

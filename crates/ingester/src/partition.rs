@@ -112,15 +112,15 @@ impl Partition {
             self.flush_wanted.notify_one();
             if self.memory.used() > self.options.head_bytes {
                 return Err(self.overloaded(
-                    "the heads of this node are full and wait for the log or the object store",
+                    "the heads of this node are full and wait for the log or the object store (ingester.head_bytes)",
                 ));
             }
         }
         if self.head.unflushed().0 > self.options.head_bytes / PARTITION_SHARE {
             self.flush_wanted.notify_one();
-            return Err(
-                self.overloaded("its head is full and waits for the log or the object store")
-            );
+            return Err(self.overloaded(
+                "its head is full and waits for the log or the object store (ingester.head_bytes)",
+            ));
         }
         let (rows, encoded) = (decoded.rows() as u64, bytes.len());
         let Some(_on_disk) = self.group.claim_disk(encoded) else {

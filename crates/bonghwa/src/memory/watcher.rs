@@ -22,7 +22,7 @@ use crate::config::Config;
 const RELAXED: usize = 40;
 /// From here on, the allocator returns freed memory to the system at once.
 const TIGHT: usize = 50;
-/// From here on, large requests are refused, and large queries are ended one by one.
+/// No large request may take the process beyond this. From here on, large queries are ended.
 const SHORT: usize = 75;
 /// From here on, all queries that hold memory are ended.
 const CRITICAL: usize = 85;
@@ -92,17 +92,16 @@ impl Watcher {
             used = resident_bytes().unwrap_or(used);
         }
 
-        let is_short = used >= percent * SHORT;
+        let room = (percent * SHORT).saturating_sub(used);
         if let Some(receiver) = &self.receiver {
-            receiver.set_short_of_memory(is_short);
+            receiver.set_memory_room(room);
         }
         if used >= percent * CRITICAL {
             while self.end_query(0) {}
-        } else if is_short {
+        } else if room == 0 {
             self.end_query(SMALL_QUERY_BYTES);
         }
 
-        let room = (percent * SHORT).saturating_sub(used);
         let pause = Duration::from_millis((room / BYTES_PER_MILLISECOND) as u64);
         pause.clamp(MIN_PAUSE, MAX_PAUSE)
     }

@@ -97,7 +97,12 @@ async fn answer(querier: &Querier, request: Request<Body>) -> Result<Response, A
         }
         ResponseType::StreamedXorChunks => {
             let media = "application/x-streamed-protobuf; proto=prometheus.ChunkedReadResponse";
-            let frames = Frames::new(found.answer).map(Ok::<_, std::convert::Infallible>);
+            // The samples stay in memory until the last frame is sent, and so must their count.
+            let memory = found.memory;
+            let frames = Frames::new(found.answer).map(move |frame| {
+                let _reserved = &memory;
+                Ok::<_, std::convert::Infallible>(frame)
+            });
             (
                 partial.header(),
                 [(header::CONTENT_TYPE, media)],
