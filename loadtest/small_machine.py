@@ -32,7 +32,7 @@ MIB = 1 << 20
 # A payload is built once. Each request replaces these marks by its own time and trace ids.
 TIME_MARK, ID_MARK = b"<<time>>", b"<<idid>>"
 LARGE_TRACE = b"\x11" * 16
-LIMIT = re.compile(r"\b(?:query|distributor|ingester|memory)\.[a-z_]+\b|64 MiB")
+LIMIT = re.compile(r"\b(?:query|distributor|ingester|memory)\.[a-z_]+\b|64 MiB|ack within \w+")
 # Short windows keep the compactor busy. Every setting of memory keeps its default.
 SETTINGS = {"COMPACTOR__WINDOWS": "20s,2m", "COMPACTOR__SETTLE": "1s", "COMPACTOR__INTERVAL": "5s"}
 

@@ -6,6 +6,7 @@
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread::JoinHandle;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -39,7 +40,17 @@ const DECAY_MS: isize = 10_000;
 
 /// The watcher runs until this is dropped.
 pub struct Watching {
-    _stop: mpsc::Sender<()>,
+    stop: mpsc::Sender<()>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Drop for Watching {
+    /// Waits for the thread. It could otherwise hold the last reference to the log, and close
+    /// RocksDB while the process exits, which aborts the process.
+    fn drop(&mut self) {
+        let _has_ended = self.stop.send(());
+        let _has_panicked = self.thread.take().map(JoinHandle::join);
+    }
 }
 
 struct Watcher {
@@ -69,13 +80,13 @@ pub fn watch(
             "Queries that were ended because the process was near its memory budget"
         )?,
     };
-    let (_stop, stopped) = mpsc::channel();
+    let (stop, stopped) = mpsc::channel();
     let run = move || {
         while stopped.recv_timeout(watcher.check()) == Err(RecvTimeoutError::Timeout) {}
     };
     let thread = std::thread::Builder::new().name("memory".into());
-    thread.spawn(run).context("starting the memory watcher")?;
-    Ok(Watching { _stop })
+    let thread = Some(thread.spawn(run).context("starting the memory watcher")?);
+    Ok(Watching { stop, thread })
 }
 
 impl Watcher {

@@ -40,6 +40,7 @@ impl World {
             let node = v1::Node {
                 name: name.into(),
                 address: format!("{name}:7801"),
+                roles: vec![bonghwa_protocol::level::as_role()],
                 ..Default::default()
             };
             meta.accept(Kind::RegisterNode(v1::RegisterNode {
