@@ -1,5 +1,5 @@
-//! The memory of the heads must stay within its limit while blocks cannot be written, even under a
-//! flood of writes.
+//! Memory stays within its limits: the heads under a flood of writes while blocks cannot be
+//! written, and the process under a large query.
 
 use std::time::Duration;
 
@@ -106,5 +106,27 @@ async fn a_flood_of_one_signal_leaves_room_for_others() -> Result<()> {
         counted[0]["n"].as_u64() == Some(acked as u64),
         "{acked} records were acked, there are {counted:?}"
     );
+    server.stop().await
+}
+
+/// The keys allow the query ten times the budget, so only the measurement can stop it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_query_is_ended_near_the_budget_and_small_ones_go_on() -> Result<()> {
+    let settings = [
+        ("BONGHWA_MEMORY__LIMIT", "160MiB"),
+        ("BONGHWA_QUERY__MEMORY_BYTES", "1600MiB"),
+        ("BONGHWA_QUERY__TOTAL_MEMORY_BYTES", "1600MiB"),
+    ];
+    let mut server = Server::start_with(Store::Local, &settings).await?;
+    let heavy =
+        "SELECT value, repeat('x', 500 + value % 2) AS text FROM range(600000) ORDER BY -value";
+    let request = server.http().get(server.url("/api/v1/sql"));
+    let answer = request.query(&[("query", heavy)]).send().await?;
+    ensure!(answer.status() == 503, "{answer:?}");
+    let refusal = answer.text().await?;
+    ensure!(refusal.contains("memory limit of 160 MiB"), "{refusal}");
+
+    let counted = server.sql().rows("SELECT count(*) AS n FROM logs").await?;
+    ensure!(counted[0]["n"] == 0, "{counted:?}");
     server.stop().await
 }
