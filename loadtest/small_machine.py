@@ -261,6 +261,7 @@ def report(run: Run, cap: int) -> bool:
     for (name, outcome), seconds in sorted(run.seconds.items()):
         print(f"| {name} | {outcome} | {len(seconds)} | {sorted(seconds)[len(seconds) // 2]:.1f} | {max(seconds):.1f} |")
     print("\n" + "".join(re.findall(r"memory budget.*\n", run.log.read_text())), end="")
+    print(*re.findall(r"(?:WARN|ERROR) .{0,300}", run.log.read_text())[:10], sep="\n")
     print(f"cap: {cap // MIB} MiB; peak without the pages of files: {run.peak // MIB} MiB")
     if not run.is_alive():
         print(f"KILLED: the server ended with {run.server.returncode}")
