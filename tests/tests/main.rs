@@ -14,6 +14,7 @@ mod dashboards;
 mod delivery;
 mod demo;
 mod flush;
+mod guards;
 mod jaeger_zipkin;
 mod layering;
 mod limits;

@@ -6,6 +6,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bonghwa_cluster::seam::Instant;
@@ -15,7 +16,7 @@ use bonghwa_model::{Signal, TenantId, TenantLabels};
 use bonghwa_protocol::v1::TenantRates;
 use bonghwa_protocol::{BatchId, EncodedBatch, MetaClient, RpcError, RpcErrorKind};
 use bonghwa_ring::ShardWidthOptions;
-use bonghwa_wire::compress::{Encoding, decompress};
+use bonghwa_wire::compress::Encoding;
 use bonghwa_wire::remote_write::{self, Received, Version, Written};
 use bonghwa_wire::{DecodeOptions, Decoded, Format, WireError, heartbeat, span_metrics};
 use bytes::Bytes;
@@ -24,7 +25,7 @@ use tokio::sync::Semaphore;
 use xxhash_rust::xxh3::{Xxh3, xxh3_128_with_seed};
 
 use crate::active::ActiveSeries;
-use crate::body::{BodyError, Inflight};
+use crate::body::{BodyError, Inflight, decompress};
 use crate::counting::Counting;
 use crate::limits::{self, Limited, Limits};
 use crate::metadata::MetadataCache;
@@ -36,6 +37,8 @@ use crate::{CountingOptions, TenantLimits, metrics};
 /// A request above this size is appended in chunks, so that each chunk fits into a message between
 /// nodes.
 const PIECE_BYTES: usize = 16 << 20;
+/// The pause before a chunk is offered to a full head again.
+const FLUSH_PAUSE: Duration = Duration::from_millis(500);
 
 /// Configuration of the distributor.
 #[derive(Clone, Debug)]
@@ -229,7 +232,7 @@ pub(crate) enum ReceiveError {
 /// The write path of one node.
 pub struct Receiver {
     pub(crate) options: Options,
-    pub(crate) inflight: Inflight,
+    pub(crate) inflight: Arc<Inflight>,
     /// Permits for decompressing large bodies. Only a few run at once, because the decompressed
     /// size is unknown in advance.
     large: Semaphore,
@@ -270,11 +273,17 @@ impl Receiver {
         })
     }
 
+    /// Tells the receiver by how many bytes the process may still grow. Large requests that need
+    /// more are refused.
+    pub fn set_memory_room(&self, bytes: usize) {
+        self.inflight.room.store(bytes, Ordering::Relaxed);
+    }
+
     /// Handles a write request. After `Ok`, all records that were not rejected are durable and
     /// readable.
     pub(crate) async fn receive(&self, request: Request) -> Result<Outcome, ReceiveError> {
         let (signal, tenant, key) = (request.signal, request.tenant, request.key);
-        let mut held = self.inflight.hold();
+        let mut held = self.inflight.hold(&tenant);
         let limit = self.options.max_body_bytes
             + if request.framed {
                 crate::grpc::PREFIX
@@ -308,16 +317,18 @@ impl Receiver {
         // lower for compressed bodies, because they expand.
         let plain = [encoding, request.message.encoding()] == [Encoding::Identity; 2];
         let large = message.len() > if plain { 256 << 10 } else { 32 << 10 };
+        // The decoded rows take about as much memory as the message. If its size is known, a
+        // refusal need not wait for a permit.
+        if plain {
+            held.grow(message.len())?;
+        }
         let rates = self.rates(&tenant);
         let mut decode = || {
-            let message = decompress(encoding, message, self.options.max_decompressed_bytes)?;
-            let message = decompress(
-                request.message.encoding(),
-                &message,
-                self.options.max_decompressed_bytes,
-            )?;
-            if !held.grow(message.len()) {
-                return Err(ReceiveError::Body(BodyError::Overloaded));
+            let limit = self.options.max_decompressed_bytes;
+            let message = decompress(encoding, message, limit, &mut held)?;
+            let message = decompress(request.message.encoding(), &message, limit, &mut held)?;
+            if !plain {
+                held.grow(message.len())?;
             }
             if !Limits::counts_items(signal) {
                 self.admit(&tenant, signal, message.len())?;
@@ -343,7 +354,7 @@ impl Receiver {
             received
                 .metadata
                 .retain(|metadata| self.described.is_new(&tenant, metadata, seam::now()));
-            Ok((name, received))
+            Ok::<_, ReceiveError>((name, received))
         };
         let (name, received) = if large {
             // Acquiring a permit cannot fail, because the semaphore is never closed.
@@ -497,12 +508,8 @@ impl Receiver {
                 });
                 let all = Vec::from_iter(0..decoded.batch.rows() as u32);
                 for (number, piece) in (1..).zip(all.chunks((rows as usize).div_ceil(pieces))) {
-                    self.append(
-                        tenant,
-                        name ^ number,
-                        seam::in_place(|| decoded.batch.take(piece)),
-                    )
-                    .await?;
+                    self.append_chunk(tenant, name ^ number, &decoded.batch, piece)
+                        .await?;
                 }
             }
             self.count_spans(tenant, uncounted);
@@ -511,6 +518,28 @@ impl Receiver {
                 .inc_by(rows);
         }
         Ok(outcome)
+    }
+
+    /// Appends some rows of a large request. Its earlier chunks can fill a small head, so it waits
+    /// for their flush. The sender would otherwise have to send the whole request again.
+    async fn append_chunk(
+        &self,
+        tenant: &TenantId,
+        name: u128,
+        batch: &Batch,
+        rows: &[u32],
+    ) -> Result<(), ReceiveError> {
+        let deadline = seam::now() + self.options.append_timeout;
+        loop {
+            let chunk = seam::in_place(|| batch.take(rows));
+            match self.append(tenant, name, chunk).await {
+                Err(ReceiveError::Append(RpcError {
+                    kind: RpcErrorKind::Overloaded { .. },
+                    ..
+                })) if seam::now() < deadline => seam::sleep(FLUSH_PAUSE).await,
+                appended => return appended,
+            }
+        }
     }
 
     /// Appends all parts of a batch. If a partition was sealed meanwhile, its part is routed again
