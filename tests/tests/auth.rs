@@ -50,6 +50,9 @@ fn probes() -> Vec<Probe> {
         "/ring",
         "/config",
         "/admin/limits",
+        "/api/v1/whoami",
+        "/ui",
+        "/ui/",
     ]
     .into_iter()
     .chain(["/-/healthy", "/-/ready", "/api/echo", "/tempo/api/echo"])
@@ -59,6 +62,7 @@ fn probes() -> Vec<Probe> {
         probe("/admin/flush", Method::POST, "/admin/flush", "", 200),
         probe("/admin/compact", Method::POST, "/admin/compact", "", 200),
         get("/admin/deletes", "/admin/deletes", 200),
+        get("/ui/{*path}", "/ui/index.html", 200),
         probe(
             "/admin/deletes",
             Method::POST,
@@ -379,6 +383,10 @@ const ALARMS: &[(&[&str], &[Tried])] = &[
             (Method::GET, "/alerts/{id}/silence", 404),
             (Method::POST, "/alerts/{id}/decide", 404),
             (Method::GET, "/runbooks/{name}", 404),
+            (Method::GET, "/api/v1/dashboards", 200),
+            (Method::GET, "/api/v1/dashboards/{uid}", 404),
+            (Method::PUT, "/api/v1/dashboards/{uid}", 400),
+            (Method::DELETE, "/api/v1/dashboards/{uid}", 404),
             (Method::GET, "/api/v1/errors", 200),
             (Method::GET, "/api/v1/errors/{id}", 404),
             (Method::POST, "/api/v1/errors/{id}", 400),
@@ -529,6 +537,7 @@ fn refusal(caller: &Caller, needs: &str, tenants: Option<&str>) -> Option<u16> {
     let may = match needs {
         "nothing" => return None,
         _ if !caller.known => return Some(401),
+        "caller" => true,
         "overview" => has("admin") || (has("read") && all),
         right => has(right),
     };
@@ -582,9 +591,10 @@ impl Table {
         for caller in CALLERS {
             let mut cell: Vec<String> = vec![];
             for tenants in TENANTS {
-                // Overrides belong to one tenant, even for a caller who may read several.
-                let good = if what.ends_with("/overrides") && (good, tenants) == (200, Some("a|b"))
-                {
+                // Overrides and dashboards belong to one tenant, even if the caller may read several.
+                let is_of_one =
+                    what.ends_with("/overrides") && good == 200 || what.contains("/dashboards");
+                let good = if is_of_one && tenants == Some("a|b") {
                     400
                 } else {
                     good

@@ -65,14 +65,14 @@ impl Garbage {
             return Ok(0);
         }
 
-        let has_work = |catalog: &Catalog| !self.due(catalog, before).is_empty();
+        let has_work = |catalog: &Catalog| !self.due(catalog, before, now).is_empty();
         if commands.view.wait_for(BACKUP, has_work).await.is_err() {
             return Ok(0);
         }
         let Some(catalog) = commands.acquire(LEASE).await? else {
             return Ok(0);
         };
-        let collected = delete_all(commands, storage, self.due(&catalog, before)).await;
+        let collected = delete_all(commands, storage, self.due(&catalog, before, now)).await;
         commands.release(LEASE).await;
         collected
     }
@@ -86,8 +86,11 @@ impl Garbage {
 
     /// Returns the objects that were replaced before this time, and before the newest backup. So a
     /// restore finds every block that the backup lists, and every flush since.
-    fn due(&self, catalog: &Catalog, before: i64) -> Vec<String> {
-        let claim = catalog.bucket_claim();
+    fn due(&self, catalog: &Catalog, before: i64, now: i64) -> Vec<String> {
+        // Backups may fail for lack of the very space that this frees. A restore then reads footers.
+        let claim = catalog
+            .bucket_claim()
+            .filter(|claim| now < claim.backup_overdue_at);
         let backed_up = claim.map_or(u64::MAX, |claim| claim.backed_up_version);
         let due = catalog.garbage().filter(|(path, since)| {
             let is_backed_up = self.0.get(*path).is_some_and(|seen| *seen <= backed_up);
@@ -131,6 +134,7 @@ mod tests {
         let claim = v1::BucketClaim {
             cluster: 1,
             backed_up_version,
+            backup_overdue_at: 100,
             ..Default::default()
         };
         let garbage = garbage.iter().map(|path| v1::Garbage {
@@ -153,7 +157,9 @@ mod tests {
 
         for (backed_up, expected) in [(9, &[][..]), (10, &["a"]), (20, &["a", "b"])] {
             let later = catalog(30, backed_up, &["a", "b", "c"]);
-            assert_eq!(garbage.due(&later, 1), expected, "{backed_up}");
+            assert_eq!(garbage.due(&later, 1, 99), expected, "{backed_up}");
         }
+        let overdue = catalog(30, 9, &["a"]);
+        assert_eq!(garbage.due(&overdue, 1, 100), ["a"]);
     }
 }

@@ -135,7 +135,7 @@ impl Caller {
             alerts,
         } = self.rights;
         match needs {
-            Needs::Nothing => None,
+            Needs::Nothing | Needs::Caller => None,
             Needs::Read => (!read).then_some("`read`"),
             Needs::Write => (!write).then_some("`write`"),
             Needs::Overview => {

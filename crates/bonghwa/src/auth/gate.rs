@@ -140,7 +140,7 @@ impl Gate {
         };
         match authenticate(&callers.current(), request.headers()) {
             Ok(caller) => axum::Json(Whoami::of(caller)).into_response(),
-            Err(refusal) => speaks.refuse(Needs::Read, request, refusal),
+            Err(refusal) => speaks.refuse(Needs::Caller, request, refusal),
         }
     }
 

@@ -10,6 +10,8 @@ use matchit::Router;
 pub enum Needs {
     /// The route requires no permission.
     Nothing,
+    /// Valid credentials, with any permissions.
+    Caller,
     /// The permission `read`, for the tenants that the request names.
     Read,
     /// The permission `write`, for the one tenant that the request names.
@@ -39,6 +41,7 @@ impl Needs {
     pub fn as_str(self) -> &'static str {
         match self {
             Needs::Nothing => "nothing",
+            Needs::Caller => "caller",
             Needs::Read => "read",
             Needs::Write => "write",
             Needs::Overview => "overview",
@@ -60,8 +63,8 @@ pub const ROUTES: &[(&str, Needs)] = &[
     ("/ui", Needs::Nothing),
     ("/ui/", Needs::Nothing),
     ("/ui/{*path}", Needs::Nothing),
-    // It checks the credentials itself, and any caller may ask.
-    ("/api/v1/whoami", Needs::Nothing),
+    // The gate answers this route itself.
+    ("/api/v1/whoami", Needs::Caller),
     ("/api/v1/dashboards", Needs::Alerts),
     ("/api/v1/dashboards/{uid}", Needs::Alerts),
     ("/metrics", Needs::Overview),

@@ -57,7 +57,7 @@ impl World {
             meta.accept(Kind::CreatePartition(create));
         }
         let claim = v1::BucketClaim {
-            backed_up_version: u64::MAX,
+            cluster: 1,
             ..Default::default()
         };
         meta.accept(Kind::WriteRecords(v1::WriteRecords {
