@@ -21,8 +21,13 @@ pub async fn run(options: &Options) -> Result<()> {
     println!("{}", report::machine());
     process::pin_sender()?;
     let divisor = if options.quick { 20 } else { 1 };
-    let results =
-        json!({ "latency": latency(160 / divisor).await?, "rules": rules(5000 / divisor).await? });
+    let mut results = json!({});
+    if "latency".contains(&options.query) {
+        results["latency"] = latency(160 / divisor).await?;
+    }
+    if "rules".contains(&options.query) {
+        results["rules"] = rules(5000 / divisor).await?;
+    }
     println!("{results:#}");
     report::write(options, "alarms", &results)
 }
@@ -44,7 +49,8 @@ async fn latency(runs: usize) -> Result<Value> {
     let token = tempfile::NamedTempFile::new()?;
     std::fs::write(&token, TOKEN)?;
     let telegram = json!({ "bot_token_file": token.path(), "chat_id": 7, "api_url": chat.url });
-    let config = json!({ "ruler": { "telegram": telegram } });
+    // No alert ends during the runs. Its messages would use up the chat's one request a second.
+    let config = json!({ "ruler": { "telegram": telegram, "pack": { "error_window": "1h" } } });
     let server = Bonghwa::start_with(SERVER, &config.to_string()).await?;
 
     let log = async |lines: Vec<String>| {
@@ -53,6 +59,8 @@ async fn latency(runs: usize) -> Result<Value> {
             json!({ "stream": { "service": "orders", "level": "error" }, "values": values });
         post(&server, "loki/api/v1/push", &json!({ "streams": [stream] })).await
     };
+    let started = Instant::now();
+    let known_errors = std::cell::Cell::new(0.0);
     let known = async {
         let mut pace = tokio::time::interval(Duration::from_millis(100));
         loop {
@@ -61,6 +69,7 @@ async fn latency(runs: usize) -> Result<Value> {
                 (0..10).map(|n| format!("coupon {n} has expired")),
             ))
             .await?;
+            known_errors.set(known_errors.get() + 10.0);
         }
     };
     let new = async {
@@ -86,9 +95,12 @@ async fn latency(runs: usize) -> Result<Value> {
     }?;
 
     seconds.sort_by(f64::total_cmp);
-    Ok(
-        json!({ "runs": runs, "p50_seconds": seconds[runs / 2], "p99_seconds": seconds[runs * 99 / 100] }),
-    )
+    Ok(json!({
+        "runs": runs,
+        "known_errors_per_second": known_errors.get() / started.elapsed().as_secs_f64(),
+        "p50_seconds": seconds[runs / 2],
+        "p99_seconds": seconds[runs * 99 / 100],
+    }))
 }
 
 /// Runs groups of 50 rules for six intervals. Each series that they read gets one sample per

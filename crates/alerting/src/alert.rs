@@ -6,6 +6,7 @@ use chrono::{DateTime, SecondsFormat};
 use serde::{Deserialize, Serialize};
 
 use crate::Locale;
+use crate::error::{AlertingError, Result};
 
 /// Labels or annotations, by name.
 pub type Labels = BTreeMap<String, String>;
@@ -220,12 +221,13 @@ pub fn rfc3339(millis: impl Into<Option<i64>>) -> String {
 }
 
 /// Parses RFC 3339 to Unix milliseconds. An empty string and Go's zero time give `None`.
-pub fn parse_time(field: &str, text: &str) -> Result<Option<i64>, String> {
+pub fn parse_time(field: &str, text: &str) -> Result<Option<i64>> {
     match DateTime::parse_from_rfc3339(text) {
         Ok(time) => Ok(Some(time.timestamp_millis()).filter(|millis| *millis > NEVER)),
         Err(_) if text.is_empty() => Ok(None),
-        Err(_) => Err(format!(
-            "{field} is `{text:.40}`: write it as 2026-01-31T14:02:00Z"
-        )),
+        Err(_) => Err(AlertingError::Time {
+            field: field.into(),
+            text: text.into(),
+        }),
     }
 }

@@ -5,12 +5,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bonghwa_gotemplate::Template;
-use bonghwa_promconfig::read::{read, take};
-use bonghwa_promconfig::{Text, file, yaml};
+use bonghwa_promconfig::read::take;
+use bonghwa_promconfig::{Text, file};
 use serde::Deserialize;
 use serde_json::json;
 use serde_yaml_ng::{Mapping, Value};
 
+use crate::error::{AlertingError, Result, read, yaml};
 use crate::receivers::{self, Shared};
 use crate::{Integration, Routing};
 
@@ -59,25 +60,25 @@ struct Private {
 
 impl Config {
     /// Reads a file and its templates. Each error and problem names the file.
-    pub fn load(path: &Path) -> Result<Self, String> {
-        let named = |error: String| format!("{}: {error}", path.display());
+    pub fn load(path: &Path) -> Result<Self> {
         let origin = Origin::Directory(path.parent().unwrap_or(Path::new("")));
         let mut config = file::read(path)
+            .map_err(AlertingError::File)
             .and_then(|text| Self::parse(&text, origin))
-            .map_err(named)?;
+            .map_err(|error| error.within(path.display().to_string()))?;
         config
             .problems
             .iter_mut()
             .chain(&mut config.unsupported)
-            .for_each(|text| *text = named(text.clone()));
+            .for_each(|text| *text = format!("{}: {text}", path.display()));
         Ok(config)
     }
 
     /// Builds the configuration that sends everything to one Telegram chat at once. Its receiver is
     /// named `telegram`.
-    pub fn telegram(token_file: &Path, chat_id: &str, api_url: &str) -> Result<Self, String> {
+    pub fn telegram(token_file: &Path, chat_id: &str, api_url: &str) -> Result<Self> {
         let chat = json!({ "bot_token_file": token_file.to_string_lossy(), "chat_id": chat_id, "api_url": api_url });
-        // Each kind of error gets a message of its own, so that it waits for no other.
+        // Each kind of error gets a message of its own, and so does each endpoint.
         let group_by = [
             "alertname",
             "service",
@@ -85,22 +86,26 @@ impl Config {
             "cluster",
             "service_namespace",
             "error_group",
+            "span_name",
         ];
         let file = json!({
             "route": { "receiver": "telegram", "group_by": group_by, "group_wait": "0s", "group_interval": "5s" },
             "receivers": [{ "name": "telegram", "telegram_configs": [chat] }],
         });
         let mut config = Self::parse(&file.to_string(), Origin::Directory(Path::new("")))?;
-        config.problems.pop().map_or(Ok(config), Err)
+        let problem = config.problems.pop().map(AlertingError::NoReceiver);
+        problem.map_or(Ok(config), Err)
     }
 
     /// Parses an Alertmanager file. Invalid routing is an error. An invalid receiver is only
     /// reported in `problems`.
-    pub fn parse(text: &str, origin: Origin<'_>) -> Result<Self, String> {
+    pub fn parse(text: &str, origin: Origin<'_>) -> Result<Self> {
         let mut file = yaml(text)?;
         if let (Origin::Request(_), Some(key)) = (origin, file_key(&file)) {
-            return Err(format!(
-                "`{key}` names a file of the server, which a request may not do: give the value itself"
+            return Err(AlertingError::key(
+                key,
+                "names a file of the server, which a request may not do",
+                "give the value itself",
             ));
         }
         let Private {
@@ -137,13 +142,13 @@ impl Config {
         &mut self,
         mut sections: BTreeMap<String, Value>,
         shared: &Shared<'_>,
-    ) -> Result<(), String> {
+    ) -> Result<()> {
         let Text(name) = read(
             sections.remove("name").unwrap_or_default(),
             "receivers.name",
         )?;
         if self.receivers.contains_key(&name) {
-            return Err(format!("two receivers are named {name:?}: rename one"));
+            return Err(AlertingError::DuplicateReceiver(name));
         }
         let integrations = self.receivers.entry(name.clone()).or_default();
         for (section, list) in sections.into_iter().filter(|(_, list)| !list.is_null()) {
@@ -193,9 +198,9 @@ fn without_secrets(
     file: Value,
     global: &BTreeMap<String, Value>,
     receivers: &[BTreeMap<String, Value>],
-) -> Result<String, String> {
+) -> Result<String> {
     let Value::Mapping(mut file) = file else {
-        return Err("it has no sections: write `route` and `receivers`".into());
+        return Err(AlertingError::NoSections);
     };
     let only = |all: &BTreeMap<String, Value>, key: &str| {
         Mapping::from_iter(all.get(key).map(|v| (key.into(), v.clone())))
@@ -208,7 +213,7 @@ fn without_secrets(
             .map(|receiver| only(receiver, "name"))
             .collect(),
     );
-    serde_yaml_ng::to_string(&file).map_err(|error| error.to_string())
+    serde_yaml_ng::to_string(&file).map_err(|error| AlertingError::syntax(error.to_string()))
 }
 
 /// Returns the first key that names a file.
@@ -229,7 +234,7 @@ fn load_templates(
     patterns: &[String],
     origin: Origin<'_>,
     problems: &mut Vec<String>,
-) -> Result<Template, String> {
+) -> Result<Template> {
     let mut files = Vec::new();
     match origin {
         Origin::Request(given) => files.extend(
@@ -240,8 +245,9 @@ fn load_templates(
         Origin::Directory(directory) => {
             for pattern in patterns {
                 let paths = glob::glob(&directory.join(pattern).to_string_lossy());
-                let paths =
-                    paths.map_err(|error| format!("`templates` has {pattern:?}: {error}"))?;
+                let paths = paths.map_err(|error| {
+                    AlertingError::key("templates", format!("has {pattern:?}"), error.to_string())
+                })?;
                 files.extend(
                     paths
                         .flatten()
@@ -252,7 +258,8 @@ fn load_templates(
     }
     let mut templates = receivers::default_templates()?;
     for (name, text) in files {
-        match text.and_then(|text| templates.with(&text).map_err(|error| error.to_string())) {
+        let text = text.map_err(AlertingError::File);
+        match text.and_then(|text| Ok(templates.with(&text)?)) {
             Ok(more) => templates = more,
             Err(error) => problems.push(format!("template file {name}: {error}")),
         }
@@ -264,7 +271,7 @@ fn load_templates(
 mod tests {
     use super::*;
 
-    fn parse(route: &str, receiver: &str) -> Result<Config, String> {
+    fn parse(route: &str, receiver: &str) -> Result<Config> {
         let good = "webhook_configs: [{url: 'http://127.0.0.1/secret'}]";
         let text = format!(
             "route: {{receiver: a, {route}}}\nreceivers: [{{name: a, {good}, {receiver}}}]"
@@ -299,12 +306,17 @@ mod tests {
                 "discord_configs: [{webhook_url: secret}]",
                 "`webhook_url` is no web address",
             ),
+            ("slack_configs: ['https://a/secret-1']", "invalid type"),
+            (
+                "slack_configs: [{api_url https://a/secret-1: b}]",
+                "api_url https://",
+            ),
             ("pushover_configs: [{}]", "`pushover_configs` is left out"),
         ] {
             let config = parse("", receiver).unwrap();
             let problems = [config.problems, config.unsupported].concat().concat();
             assert!(
-                problems.contains(said) && !problems.contains("secret"),
+                problems.contains(said) && !problems.replace("<secret>", "").contains("secret"),
                 "{receiver}: {problems}"
             );
             assert_eq!(config.receivers["a"].len(), 1);
@@ -332,7 +344,7 @@ mod tests {
                 "`bearer_token_file` names a file",
             ),
         ] {
-            let error = parse(route, receiver).err().unwrap();
+            let error = parse(route, receiver).err().unwrap().to_string();
             assert!(error.contains(said), "{error}");
         }
     }

@@ -1,10 +1,11 @@
 //! Time intervals, in which a route is muted or active.
 
-use bonghwa_promconfig::read::read;
 use chrono::{DateTime, Datelike, Timelike};
 use chrono_tz::Tz;
 use serde::Deserialize;
 use serde_yaml_ng::Value;
+
+use crate::error::{AlertingError, Result, read};
 
 const WEEKDAYS: &str = "sunday monday tuesday wednesday thursday friday saturday";
 const MONTHS: &str =
@@ -44,7 +45,7 @@ struct Times {
 }
 
 impl Interval {
-    pub fn read(value: Value) -> Result<Self, String> {
+    pub fn read(value: Value) -> Result<Self> {
         let written: Written = read(value, "")?;
         let named = |names: &str, text: &str| {
             (0..)
@@ -107,7 +108,7 @@ impl Interval {
 }
 
 impl Times {
-    fn minutes(&self) -> Result<(i32, i32), String> {
+    fn minutes(&self) -> Result<(i32, i32)> {
         let minute = |text: &str| {
             let (hours, minutes) = text.split_once(':')?;
             let (hours, minutes) = (
@@ -124,8 +125,10 @@ impl Times {
             .zip(minute(end_time))
             .filter(|(start, end)| start < end);
         range.map(|(start, end)| (start, end - 1)).ok_or_else(|| {
-            format!(
-                "`times` has {start_time} to {end_time}: write HH:MM, and split a range at midnight, which is 24:00"
+            AlertingError::key(
+                "times",
+                format!("has {start_time} to {end_time}"),
+                "write HH:MM, and split a range at midnight, which is 24:00",
             )
         })
     }
@@ -136,14 +139,15 @@ fn ranges(
     example: &str,
     texts: &[String],
     number: &dyn Fn(&str) -> Option<i32>,
-) -> Result<Ranges, String> {
+) -> Result<Ranges> {
     let range = |text: &String| {
         let (first, last) = text.split_once(':').unwrap_or((text, text));
         let range = number(first)
             .zip(number(last))
             .filter(|(first, last)| first <= last || (*first > 0 && *last < 0));
         range.ok_or_else(|| {
-            format!("`{key}` has {text:?}: write for example {example}, the earlier one first")
+            let remedy = format!("write for example {example}, the earlier one first");
+            AlertingError::key(key, format!("has {text:?}"), remedy)
         })
     };
     texts.iter().map(range).collect()
@@ -160,7 +164,7 @@ mod tests {
             .unwrap()
             .unwrap();
         let holds = |text| {
-            Interval::read(bonghwa_promconfig::yaml(text)?).map(|interval| interval.contains(time))
+            Interval::read(crate::error::yaml(text)?).map(|interval| interval.contains(time))
         };
         for (text, expected) in [
             (
@@ -176,11 +180,12 @@ mod tests {
             ("{times: [{start_time: '15:30', end_time: '24:00'}]}", true),
             ("{times: [{start_time: '09:00', end_time: '15:30'}]}", false),
         ] {
-            assert_eq!(holds(text), Ok(expected), "{text}");
+            assert_eq!(holds(text).unwrap(), expected, "{text}");
         }
         assert!(
             holds("{times: [{start_time: '22:00', end_time: '06:00'}]}")
                 .unwrap_err()
+                .to_string()
                 .contains("split a range")
         );
     }

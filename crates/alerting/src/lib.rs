@@ -9,6 +9,7 @@
 
 mod alert;
 mod config;
+mod error;
 mod intervals;
 mod locale;
 mod log;
@@ -18,14 +19,17 @@ mod muting;
 mod notification;
 mod receivers;
 mod routing;
+mod secrets;
 
 pub use alert::{Alert, Labels, annotation, parse_time, random_id, rfc3339};
 pub use config::{Config, Origin};
+pub use error::AlertingError;
 pub use locale::{HumanLanguage, Locale};
 pub use log::{Log, Member};
 pub use matchers::Matchers;
-pub use message::clip;
+pub use message::{clip, printable};
 pub use muting::{Muting, Silence, SilenceMatcher};
 pub use notification::{Notification, Site};
 pub use receivers::{Failure, Integration, Pace, Posted, Receipt};
 pub use routing::{Route, Routing};
+pub use secrets::{is_secret_name, without_secret_parameters};

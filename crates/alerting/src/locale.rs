@@ -4,6 +4,8 @@ use chrono::DateTime;
 use chrono_tz::Tz;
 use serde::{Deserialize, Serialize};
 
+use crate::error::{AlertingError, Result};
+
 /// A human language. "Language" alone means a query language in this project.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -24,7 +26,7 @@ pub struct Locale {
 
 impl Locale {
     /// Creates a locale with a zone of the IANA database.
-    pub fn new(tongue: HumanLanguage, zone: &str) -> Result<Self, String> {
+    pub fn new(tongue: HumanLanguage, zone: &str) -> Result<Self> {
         Ok(Locale {
             tongue,
             zone: time_zone(zone)?,
@@ -87,14 +89,15 @@ impl Locale {
     /// Formats a period as `since 14:02 KST`, or with its start and end if it is over.
     pub fn period(&self, start: i64, end: Option<i64>, now: i64) -> String {
         let start = self.time(start, now);
-        match end {
-            Some(end) => format!("{start} – {}", self.time(end, now)),
+        match end.map(|end| self.time(end, now)) {
+            Some(end) if end == start => start,
+            Some(end) => format!("{start} – {end}"),
             None => self.pick(format!("since {start}"), format!("{start}부터")),
         }
     }
 }
 
-pub(crate) fn time_zone(name: &str) -> Result<Tz, String> {
+pub(crate) fn time_zone(name: &str) -> Result<Tz> {
     name.parse()
-        .map_err(|_| format!("{name:?} is no time zone: write for example UTC or Asia/Seoul"))
+        .map_err(|_| AlertingError::TimeZone(name.into()))
 }

@@ -9,6 +9,7 @@ use bonghwa_timeseries::{MatchOp, Matcher};
 use regex::Regex;
 
 use crate::Labels;
+use crate::error::{AlertingError, Result};
 
 /// One matcher and the comma after it. Names and values may stand in double quotes, or without any.
 static ONE: LazyLock<Option<Regex>> = LazyLock::new(|| {
@@ -25,7 +26,7 @@ pub struct Matchers(pub(crate) Vec<Matcher>);
 
 impl Matchers {
     /// Reads texts such as `severity=critical` and `{team=~"a|b", env!="dev"}`.
-    pub fn parse(texts: &[String]) -> Result<Self, String> {
+    pub fn parse(texts: &[String]) -> Result<Self> {
         let mut all = Vec::new();
         for text in texts.iter().map(|text| text.trim()) {
             let mut rest = text
@@ -35,15 +36,14 @@ impl Matchers {
                 .trim();
             while !rest.is_empty() {
                 let found = ONE.as_ref().and_then(|one| one.captures(rest));
-                let found = found.ok_or_else(|| {
-                    format!("`{text:.200}` is no matcher: write it as name=\"value\"")
-                })?;
+                let found = found.ok_or_else(|| AlertingError::Matcher(text.into()))?;
                 let others = [MatchOp::NotEqual, MatchOp::Regex, MatchOp::NotRegex];
                 let op = others
                     .into_iter()
                     .find(|op| op.as_str() == &found[2])
                     .unwrap_or(MatchOp::Equal);
-                all.push(Matcher::new(unquoted(&found[1]), op, unquoted(&found[3]))?);
+                let matcher = Matcher::new(unquoted(&found[1]), op, unquoted(&found[3]));
+                all.push(matcher.map_err(AlertingError::Pattern)?);
                 rest = &rest[found[0].len()..];
             }
         }
@@ -51,7 +51,7 @@ impl Matchers {
     }
 
     /// Joins a list of matchers with the older keys `match` and `match_re`.
-    pub(crate) fn configured(texts: &[String], equal: Older, regex: Older) -> Result<Self, String> {
+    pub(crate) fn configured(texts: &[String], equal: Older, regex: Older) -> Result<Self> {
         let Matchers(mut all) = Self::parse(texts)?;
         all.extend(
             equal
@@ -61,11 +61,8 @@ impl Matchers {
         for (name, Text(pattern)) in regex {
             // Alertmanager shows the anchors in group keys, and receivers match incidents by those
             // keys.
-            all.push(Matcher::new(
-                name,
-                MatchOp::Regex,
-                format!("^(?:{pattern})$"),
-            )?);
+            let matcher = Matcher::new(name, MatchOp::Regex, format!("^(?:{pattern})$"));
+            all.push(matcher.map_err(AlertingError::Pattern)?);
         }
         all.sort_by(|a, b| (&a.name, &a.value).cmp(&(&b.name, &b.value)));
         Ok(Matchers(all))

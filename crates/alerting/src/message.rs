@@ -16,7 +16,7 @@ const HIDDEN_LABELS: [&str; 6] = [
     "overflow",
 ];
 
-/// How a provider marks text up.
+/// How a provider marks text up. `escape` makes foreign text show as it is written.
 #[derive(Clone, Copy)]
 pub(crate) struct Markup {
     pub escape: fn(&str) -> String,
@@ -26,7 +26,7 @@ pub(crate) struct Markup {
 
 impl Markup {
     pub const PLAIN: Markup = Markup {
-        escape: str::to_owned,
+        escape: printable,
         bold: ["", ""],
         code: ["", ""],
     };
@@ -35,10 +35,13 @@ impl Markup {
         bold: ["<b>", "</b>"],
         code: ["<code>", "</code>"],
     };
-    /// Slack has no escape for `*` and `_`. The entities keep a text from becoming a link or a
-    /// mention.
-    pub const SLACK: Markup = Markup {
+    /// For a provider that reads HTML, but whose built-in message has none.
+    pub const ENTITIES: Markup = Markup {
         escape: entities,
+        ..Markup::PLAIN
+    };
+    pub const SLACK: Markup = Markup {
+        escape: slack,
         bold: ["*", "*"],
         code: ["> ", ""],
     };
@@ -49,29 +52,111 @@ impl Markup {
     };
 
     fn within(&self, [open, close]: [&str; 2], text: &str) -> String {
-        format!("{open}{}{close}", (self.escape)(text))
+        let text = (self.escape)(text);
+        if close.is_empty() {
+            // A quote ends with its line.
+            return format!("{open}{}", text.replace('\n', &format!("\n{open}")));
+        }
+        format!("{open}{text}{close}")
     }
 }
 
-fn entities(text: &str) -> String {
-    text.replace('&', "&amp;")
+/// Removes a terminal's colours. Replaces each other character that controls a terminal, or the
+/// direction of the text, by one that can be seen. The text gets no longer.
+pub fn printable(text: &str) -> String {
+    const CONTROL_PICTURES: u32 = 0x2400;
+    let shown = |c: char| match c {
+        '\n' | '\t' => Some(c),
+        '\r' => None,
+        '\0'..='\x1f' => char::from_u32(CONTROL_PICTURES + u32::from(c)),
+        '\x7f'..='\u{9f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => {
+            Some(char::REPLACEMENT_CHARACTER)
+        }
+        _ => Some(c),
+    };
+    without_colours(text).chars().filter_map(shown).collect()
+}
+
+fn without_colours(text: &str) -> String {
+    let mut parts = text.split("\x1b[");
+    let mut plain = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let code = part.trim_start_matches(|c: char| c.is_ascii_digit() || c == ';');
+        match code.strip_prefix('m') {
+            Some(rest) => plain += rest,
+            None => plain.extend(["\x1b[", part]),
+        }
+    }
+    plain
+}
+
+pub(crate) fn entities(text: &str) -> String {
+    printable(text)
+        .replace('&', "&amp;")
         .replace('<', "&lt;")
         .replace('>', "&gt;")
 }
 
+/// Slack has no escape for its marks, so characters that look alike replace them. `_` and `~`
+/// open no mark inside a word.
+fn slack(text: &str) -> String {
+    if is_link(text) {
+        return entities(text);
+    }
+    let mut is_in_word = false;
+    let harmless = |c: char| {
+        let shown = match c {
+            '*' => '∗',
+            '`' => 'ˋ',
+            '_' if !is_in_word => '＿',
+            '~' if !is_in_word => '∼',
+            _ => c,
+        };
+        is_in_word = c.is_ascii_alphanumeric();
+        shown
+    };
+    entities(&without_mentions(&String::from_iter(
+        text.chars().map(harmless),
+    )))
+}
+
 fn markdown(text: &str) -> String {
-    let is_link = text.starts_with("http")
-        && text
-            .chars()
-            .all(|c| c.is_alphanumeric() || ":/?&=%#._-+".contains(c));
-    backslashed(text, if is_link { "" } else { "\\*_`~|[]<>#" })
+    if is_link(text) {
+        return text.to_owned();
+    }
+    let escaped = backslashed(&without_mentions(text), "\\*_`~|[]<>#&{");
+    let without_list = |line: &str| match line.trim_start().starts_with(['-', '+']) {
+        true => format!("\\{}", line.trim_start()),
+        false => line.to_owned(),
+    };
+    Vec::from_iter(escaped.split('\n').map(without_list)).join("\n")
+}
+
+/// Returns whether a text is only a web address. A template may use it as the target of a link.
+fn is_link(text: &str) -> bool {
+    let is_plain = |c: char| c.is_alphanumeric() || ":/?&=%#._-+".contains(c);
+    (text.starts_with("http://") || text.starts_with("https://")) && text.chars().all(is_plain)
+}
+
+/// Puts a zero-width space into each mention that would call the whole channel.
+fn without_mentions(text: &str) -> String {
+    let names = ["everyone", "here", "channel"].into_iter();
+    names.fold(text.to_owned(), |text, name| {
+        text.replace(&format!("@{name}"), &format!("@\u{200b}{name}"))
+    })
 }
 
 /// Puts a backslash before each special character.
 pub(crate) fn backslashed(text: &str, special: &str) -> String {
-    text.chars()
+    printable(text)
+        .chars()
         .flat_map(|c| special.contains(c).then_some('\\').into_iter().chain([c]))
         .collect()
+}
+
+/// Clips a name. A line break in it could imitate another line of the message.
+fn name(text: &str, most: usize) -> String {
+    clip(text, most).replace('\n', " ")
 }
 
 /// Returns the length of a text in UTF-16 units, which is the strictest way in which providers
@@ -125,7 +210,7 @@ impl Notification {
             "+{}{}: {}",
             rest.len(),
             self.site.locale.pick(" more", "건 더"),
-            clip(&names.join(", "), 150)
+            name(&names.join(", "), 150)
         ))
     }
 
@@ -144,8 +229,12 @@ impl Notification {
             .map(|a| self.alert(a, markup, labels, titled))
             .collect();
         parts.extend(self.rest(count).map(|rest| (markup.escape)(&rest)));
-        let title = (!titled).then(|| clip(first.title(), 80));
+        let title = (!titled).then(|| name(first.title(), 80));
         format!("{}\n{}", self.heading(markup, title), parts.join("\n\n"))
+    }
+
+    fn closed(&self) -> usize {
+        self.alerts.iter().filter(|alert| alert.is_closed()).count()
     }
 
     fn heading(&self, markup: Markup, title: Option<String>) -> String {
@@ -155,7 +244,7 @@ impl Notification {
                 "🔴",
                 joined([
                     locale.pick("FIRING", "발생").into(),
-                    clip(locale.severity(first.label("severity")), 20),
+                    name(locale.severity(first.label("severity")), 20),
                 ]),
             ),
             None if self.alerts.iter().any(Alert::is_closed) => {
@@ -163,12 +252,14 @@ impl Notification {
             }
             None => ("✅", locale.pick("RESOLVED", "해결").into()),
         };
+        let closed = self.closed();
         let counts = [
             (self.firing(), locale.pick(" firing", "건 발생")),
             (
-                self.alerts.len() - self.firing(),
+                self.alerts.len() - self.firing() - closed,
                 locale.pick(" resolved", "건 해결"),
             ),
+            (closed, locale.pick(" closed", "건 종료")),
         ];
         let counts = counts
             .iter()
@@ -194,7 +285,8 @@ impl Notification {
         };
         let locale = self.site.locale;
         let sign = if alert.is_closed() { "⚪" } else { "✅" };
-        let ended = (alert.ends_at.is_some() && self.firing() > 0).then(|| sign.to_owned());
+        let is_mixed = self.firing() > 0 || (1..self.alerts.len()).contains(&self.closed());
+        let ended = (alert.ends_at.is_some() && is_mixed).then(|| sign.to_owned());
         let mut shown = BTreeSet::from([alert.service()]);
         let others = alert.labels.iter().filter(|(name, value)| {
             let is_service =
@@ -207,10 +299,10 @@ impl Notification {
         });
         let subject = [
             ended,
-            marked(markup.bold, alert.service(), 60),
-            titled.then(|| escaped(alert.title(), 80)),
+            marked(markup.bold, &name(alert.service(), 60), 60),
+            titled.then(|| escaped(&name(alert.title(), 80), 80)),
             Some(escaped(
-                &joined(others.map(|(_, value)| clip(value, 60))),
+                &joined(others.map(|(_, value)| name(value, 60))),
                 200,
             )),
             Some(escaped(
@@ -230,10 +322,12 @@ impl Notification {
             escaped(&summary, 300),
         ];
 
+        // The long line of a framework must not bury the exception below it.
+        let has_exception = alert.annotations.contains_key(annotation::EXCEPTION);
         lines.extend(marked(
             markup.code,
             alert.annotation(annotation::LOG_LINE),
-            300,
+            if has_exception { 120 } else { 300 },
         ));
         lines.extend(marked(
             markup.code,
@@ -296,5 +390,80 @@ mod tests {
             "{html}"
         );
         assert!(!html.contains("<😀"), "{html}");
+    }
+
+    #[test]
+    fn foreign_text_stays_text_in_each_syntax() {
+        for (markup, text, shown) in [
+            (
+                Markup::PLAIN,
+                "\x1b[2J\u{9b}a\u{202e}\r\n",
+                "␛[2J\u{fffd}a\u{fffd}\n",
+            ),
+            (
+                Markup::HTML,
+                "\x1b<a href=\"b\">",
+                "␛&lt;a href=&quot;b&quot;&gt;",
+            ),
+            (Markup::PLAIN, "\x1b[1;31mred\x1b[0m", "red"),
+            (Markup::ENTITIES, "\x07<b>", "␇&lt;b&gt;"),
+            (
+                Markup::SLACK,
+                "\x1b<!here> @here",
+                "␛&lt;!here&gt; @\u{200b}here",
+            ),
+            (Markup::SLACK, "*a* `b` _c_ ~d~ e_f", "∗a∗ ˋbˋ ＿c_ ∼d~ e_f"),
+            (Markup::SLACK, "https://a/_b?c&d", "https://a/_b?c&amp;d"),
+            (Markup::MARKDOWN, "\x1b[a](b) <@1>", r"␛\[a\](b) \<@1\>"),
+            (
+                Markup::MARKDOWN,
+                "@everyone\n - a",
+                "@\u{200b}everyone\n\\- a",
+            ),
+            (Markup::MARKDOWN, "{{DATE(a)}} &lt;", r"\{\{DATE(a)}} \&lt;"),
+            (Markup::MARKDOWN, "http__a__", r"http\_\_a\_\_"),
+            (Markup::MARKDOWN, "https://a/b_c", "https://a/b_c"),
+        ] {
+            assert_eq!((markup.escape)(text), shown);
+        }
+    }
+
+    #[test]
+    fn foreign_text_cannot_imitate_a_line_of_the_message() {
+        let forged = "a\nLikely cause: b";
+        let mut alert = Alert::new([("service".into(), forged.into())].into(), 0);
+        alert
+            .annotations
+            .insert(annotation::LOG_LINE.into(), forged.into());
+        let notification = Notification {
+            alerts: vec![alert],
+            ..Notification::default()
+        };
+        for markup in [Markup::SLACK, Markup::MARKDOWN] {
+            let message = notification.message(markup, 2000);
+            assert!(message.contains("\n> Likely cause: b"), "{message}");
+            assert!(!message.contains("\nLikely cause"), "{message}");
+        }
+    }
+
+    #[test]
+    fn a_closed_alert_does_not_count_as_resolved() {
+        let ended = |name: &str, key: &str| Alert {
+            annotations: [(key.into(), "over".into())].into(),
+            ends_at: Some(0),
+            ..Alert::new([("service".into(), name.into())].into(), 0)
+        };
+        let alerts = vec![
+            ended("a", annotation::RESOLVED_SUMMARY),
+            ended("b", annotation::CLOSED_SUMMARY),
+        ];
+        let notification = Notification {
+            alerts,
+            ..Notification::default()
+        };
+        assert_eq!(
+            notification.message(Markup::PLAIN, 2000),
+            "⚪ CLOSED — 1 resolved · 1 closed\n✅ · a · 00:00 UTC\nover\n\n⚪ · b · 00:00 UTC\nover"
+        );
     }
 }

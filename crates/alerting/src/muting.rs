@@ -2,11 +2,11 @@
 
 use std::collections::HashMap;
 
-use bonghwa_promconfig::read::read;
 use bonghwa_timeseries::{MatchOp, Matcher};
 use serde::{Deserialize, Serialize};
 use serde_yaml_ng::Value;
 
+use crate::error::{AlertingError, Result, read};
 use crate::matchers::Older;
 use crate::{Alert, Labels, Matchers, Routing};
 
@@ -80,7 +80,7 @@ impl Silence {
     }
 
     /// Compiles the silence's matchers. Fails if they are invalid.
-    pub fn compiled(&self) -> Result<Matchers, String> {
+    pub fn compiled(&self) -> Result<Matchers> {
         let compile = |matcher: &SilenceMatcher| {
             let op = match (matcher.is_regex, matcher.is_equal) {
                 (false, true) => MatchOp::Equal,
@@ -89,7 +89,7 @@ impl Silence {
                 (true, false) => MatchOp::NotRegex,
             };
             Matcher::new(&matcher.name, op, &matcher.value)
-                .map_err(|error| format!("matchers: {error}"))
+                .map_err(|error| AlertingError::Pattern(error).within("matchers"))
         };
         let matchers = Matchers(
             self.matchers
@@ -99,10 +99,7 @@ impl Silence {
         );
         if self.matchers.iter().all(|matcher| matcher.is_equal) && matchers.matches(&Labels::new())
         {
-            return Err(
-                "matchers would mute an alert without labels: add a matcher that needs a value"
-                    .into(),
-            );
+            return Err(AlertingError::MutesEverything);
         }
         Ok(matchers)
     }
@@ -131,9 +128,9 @@ struct Written {
 }
 
 impl Inhibition {
-    pub fn read(value: Value, path: &str) -> Result<Self, String> {
+    pub fn read(value: Value, path: &str) -> Result<Self> {
         let rule: Written = read(value, path)?;
-        let at = |error| format!("`{path}`: {error}");
+        let at = |error: AlertingError| error.within(format!("`{path}`"));
         Ok(Inhibition {
             source: Matchers::configured(
                 &rule.source_matchers,

@@ -4,12 +4,13 @@
 use std::collections::BTreeMap;
 
 use bonghwa_promconfig::Span;
-use bonghwa_promconfig::read::read;
+
 use bonghwa_promconfig::values::flag;
 use bonghwa_promql::syntax::quote;
 use serde::Deserialize;
 use serde_yaml_ng::Value;
 
+use crate::error::{AlertingError, Result, read, yaml};
 use crate::intervals::Interval;
 use crate::matchers::Older;
 use crate::muting::Inhibition;
@@ -88,8 +89,8 @@ struct WrittenRoute {
 
 impl Routing {
     /// Reads an Alertmanager file in which receivers have only their names.
-    pub fn parse(text: String) -> Result<Self, String> {
-        let file: File = read(bonghwa_promconfig::yaml(&text)?, "")?;
+    pub fn parse(text: String) -> Result<Self> {
+        let file: File = read(yaml(&text)?, "")?;
         let defaults = Route {
             group_wait: 30_000,
             group_interval: 300_000,
@@ -98,10 +99,11 @@ impl Routing {
         };
         let root = file.route(file.route.clone(), &defaults, "route")?;
         if !root.matchers.0.is_empty() {
-            return Err(
-                "`route` has matchers, but it must take all alerts: move them into `route.routes`"
-                    .into(),
-            );
+            return Err(AlertingError::key(
+                "route",
+                "has matchers, but it must take all alerts",
+                "move them into `route.routes`",
+            ));
         }
         let inhibition = |(at, rule)| Inhibition::read(rule, &format!("inhibit_rules[{at}]"));
         Ok(Routing {
@@ -132,9 +134,9 @@ impl Routing {
 }
 
 impl File {
-    fn route(&self, value: Value, parent: &Route, path: &str) -> Result<Route, String> {
+    fn route(&self, value: Value, parent: &Route, path: &str) -> Result<Route> {
         let written: WrittenRoute = read(value, path)?;
-        let at = |error| format!("`{path}`: {error}");
+        let at = |error: AlertingError| error.within(format!("`{path}`"));
         let matchers = Matchers::configured(&written.matchers, written.r#match, written.match_re)
             .map_err(at)?;
         let mut route = Route {
@@ -163,15 +165,19 @@ impl File {
             .iter()
             .all(|receiver| receiver.name != route.receiver)
         {
-            return Err(format!(
-                "`{path}.receiver` is {:?}: name one of those in `receivers`",
-                route.receiver
+            return Err(AlertingError::key(
+                &format!("{path}.receiver"),
+                format!("is {:?}", route.receiver),
+                "name one of those in `receivers`",
             ));
         }
-        if route.group_interval == 0 || route.repeat_interval == 0 {
-            return Err(at(
-                "group_interval or repeat_interval is 0: give 1s or more".into(),
-            ));
+        for (key, millis) in [
+            ("group_interval", route.group_interval),
+            ("repeat_interval", route.repeat_interval),
+        ] {
+            if millis == 0 {
+                return Err(at(AlertingError::key(key, "is 0", "give 1s or more")));
+            }
         }
         let child = |(at, child)| self.route(child, &route, &format!("{path}.routes[{at}]"));
         route.children = written
@@ -183,7 +189,7 @@ impl File {
         Ok(route)
     }
 
-    fn intervals(&self, names: &[String]) -> Result<Vec<Interval>, String> {
+    fn intervals(&self, names: &[String]) -> Result<Vec<Interval>> {
         let mut all = Vec::new();
         for name in names {
             let named = self
@@ -191,13 +197,11 @@ impl File {
                 .iter()
                 .chain(&self.mute_time_intervals)
                 .find(|named| named.name == *name);
-            let named = named.ok_or_else(|| {
-                format!("there is no time interval {name:?}: add it to `time_intervals`")
-            })?;
+            let named = named.ok_or_else(|| AlertingError::UnknownInterval(name.clone()))?;
             for value in &named.time_intervals {
                 all.push(
                     Interval::read(value.clone())
-                        .map_err(|error| format!("time interval {name:?}: {error}"))?,
+                        .map_err(|error| error.within(format!("time interval {name:?}")))?,
                 );
             }
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bonghwa_distributor::Receiver;
 use bonghwa_model::TenantId;
+use bonghwa_ruler::RulerError;
 use bonghwa_scraper::{Rejected, Sink, SinkError};
 use bytes::Bytes;
 
@@ -36,14 +37,14 @@ impl Sink for ToDistributor {
 
 #[async_trait]
 impl bonghwa_ruler::Sink for ToDistributor {
-    async fn write(&self, tenant: &TenantId, request: Bytes) -> Result<(), String> {
+    async fn write(&self, tenant: &TenantId, request: Bytes) -> Result<(), RulerError> {
         let taken = self
             .0
             .write("rule", tenant, request.clone(), request)
             .await
-            .map_err(|error| error.message)?;
+            .map_err(|error| RulerError::Series(error.message))?;
         if taken.lost > 0 {
-            Err(taken.message)
+            Err(RulerError::Series(taken.message))
         } else {
             Ok(())
         }

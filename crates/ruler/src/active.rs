@@ -43,6 +43,11 @@ impl Active {
         self.alerts.values().map(|(alert, _)| alert)
     }
 
+    /// Forgets alerts without ending them. If their problem goes on, they start anew.
+    pub fn retain(&mut self, keeps: impl Fn(&Alert) -> bool) {
+        self.alerts.retain(|_, (alert, _)| keeps(alert));
+    }
+
     /// Adds the last annotations, by alert id, to the alerts that an evaluation has not found.
     pub fn annotate_missing(&mut self, found: &Found, endings: &HashMap<String, Labels>) {
         for (labels, (alert, _)) in &mut self.alerts {

@@ -26,19 +26,19 @@ const MAX_TABLE_BYTES: usize = 32 << 20;
 #[async_trait]
 pub(crate) trait Source: Send + Sync {
     /// Evaluates a PromQL query. Returns the result, and whether it is partial.
-    async fn promql(&self, query: &Arc<Query>, params: Params) -> Result<(Value, bool), String>;
+    async fn promql(&self, query: &Arc<Query>, params: Params) -> Result<(Value, bool)>;
 
     /// Like `promql`, for a metric query of LogQL.
-    async fn logql(&self, query: &Arc<Metric>, params: Params) -> Result<(Value, bool), String>;
+    async fn logql(&self, query: &Arc<Metric>, params: Params) -> Result<(Value, bool)>;
 
     /// Like `promql`, for a metrics query of TraceQL.
     async fn traceql(
         &self,
         query: &Arc<bonghwa_traceql::Query>,
         params: Params,
-    ) -> Result<(Value, bool), String>;
+    ) -> Result<(Value, bool)>;
 
-    async fn sql(&self, query: &str) -> Result<Rows, String>;
+    async fn sql(&self, query: &str) -> Result<Rows>;
 }
 
 /// The result of a user's SQL query.
@@ -58,8 +58,10 @@ pub struct Data {
     pub engine: Arc<Engine>,
     /// The tenants that have data.
     pub tenants: Arc<StoredTenants>,
-    /// Whether `tenancy` is `single`, so that each query reads all tenants.
+    /// Whether `tenancy` is `single`, so that all writes go to the default tenant.
     pub single: bool,
+    /// Whether callers need credentials, so that some may read only a part of the tenants.
+    pub has_callers: bool,
 }
 
 /// Runs queries on the telemetry of a fixed set of tenants.
@@ -99,7 +101,7 @@ impl Reader {
         each: &mut (dyn FnMut(Row<'_>) -> Result<()> + Send),
     ) -> Result<bool> {
         let engine = &self.data.engine;
-        let tenants = self.tenants(&Signal::ALL).map_err(RulerError::Rule)?;
+        let tenants = self.tenants(&Signal::ALL)?;
         let mut answer = match over {
             Some(rows) => engine.sql_over(&tenants, rows, query).await?,
             None => engine.sql(&tenants, query).await?,
@@ -118,36 +120,44 @@ impl Reader {
 
     /// Returns the rows that arrived after the positions, or else all rows.
     pub async fn arrivals(&self, signal: Signal, after: Option<&Positions>) -> Result<Arrivals> {
-        let tenants = self.tenants(&[signal]).map_err(RulerError::Rule)?;
+        let tenants = self.tenants(&[signal])?;
         Ok(self.data.engine.arrivals(&tenants, signal, after).await?)
     }
 
-    fn tenants(&self, signals: &[Signal]) -> Result<TenantSet, String> {
-        let stored = self
-            .data
-            .single
-            .then(|| self.data.tenants.with(signals))
-            .into_iter()
-            .flatten();
-        TenantSet::new(stored.chain(self.tenants.clone()).collect())
-            .map_err(|error| error.to_string())
+    /// Returns whether the queries read this tenant.
+    pub fn reads(&self, tenant: &str) -> bool {
+        self.reads_all() || self.tenants.iter().any(|own| own.as_str() == tenant)
+    }
+
+    /// Alerts, error groups and recorded series quote what they read, and each caller of the
+    /// default tenant sees them. So with authentication, no other tenant may get into them.
+    fn reads_all(&self) -> bool {
+        self.data.single && !self.data.has_callers
+    }
+
+    fn tenants(&self, signals: &[Signal]) -> Result<TenantSet> {
+        let mut tenants = self.tenants.clone();
+        if self.reads_all() {
+            tenants.extend(self.data.tenants.with(signals));
+        }
+        Ok(TenantSet::new(tenants)?)
     }
 }
 
 #[async_trait]
 impl Source for Reader {
-    async fn promql(&self, query: &Arc<Query>, params: Params) -> Result<(Value, bool), String> {
+    async fn promql(&self, query: &Arc<Query>, params: Params) -> Result<(Value, bool)> {
         let tenants = self.tenants(&[Signal::Metrics])?;
         let answer = self
             .data
             .engine
             .promql(&tenants, query.clone(), params, Duration::MAX, Caching::Off)
             .await;
-        let (answer, missing) = answer.map_err(|error| error.to_string())?.into_parts();
+        let (answer, missing) = answer?.into_parts();
         Ok((answer.value, !missing.is_empty()))
     }
 
-    async fn logql(&self, query: &Arc<Metric>, params: Params) -> Result<(Value, bool), String> {
+    async fn logql(&self, query: &Arc<Metric>, params: Params) -> Result<(Value, bool)> {
         let answer = self
             .data
             .engine
@@ -158,7 +168,7 @@ impl Source for Reader {
                 Caching::Off,
             )
             .await;
-        let (answer, missing) = answer.map_err(|error| error.to_string())?.0.into_parts();
+        let (answer, missing) = answer?.0.into_parts();
         Ok((answer.value, !missing.is_empty()))
     }
 
@@ -166,23 +176,22 @@ impl Source for Reader {
         &self,
         query: &Arc<bonghwa_traceql::Query>,
         params: Params,
-    ) -> Result<(Value, bool), String> {
+    ) -> Result<(Value, bool)> {
         let answer = self
             .data
             .engine
             .traceql(&self.tenants(&[Signal::Traces])?, query.clone(), params)
             .await;
-        let (answer, missing) = answer.map_err(|error| error.to_string())?.0.into_parts();
+        let (answer, missing) = answer?.0.into_parts();
         Ok((answer.value, !missing.is_empty()))
     }
 
-    async fn sql(&self, query: &str) -> Result<Rows, String> {
+    async fn sql(&self, query: &str) -> Result<Rows> {
         let mut answer = self
             .data
             .engine
             .sql(&self.tenants(&Signal::ALL)?, query)
-            .await
-            .map_err(|e| e.to_string())?;
+            .await?;
         let columns = answer
             .schema
             .fields()
@@ -191,14 +200,12 @@ impl Source for Reader {
             .collect();
         let (mut rows, mut bytes, options) = (Vec::new(), 0, FormatOptions::default());
         while let Some(batch) = answer.stream.next().await {
-            let batch = batch.map_err(|error| QueryError::of_stream(&error).to_string())?;
+            let batch = batch.map_err(|error| QueryError::of_stream(&error))?;
             let cells = batch
                 .columns()
                 .iter()
                 .map(|column| ArrayFormatter::try_new(column as &dyn Array, &options));
-            let cells = cells
-                .collect::<Result<Vec<_>, _>>()
-                .map_err(|error| error.to_string())?;
+            let cells = cells.collect::<Result<Vec<_>, _>>()?;
             for at in 0..batch.num_rows() {
                 let row: Vec<String> = cells
                     .iter()
@@ -206,10 +213,8 @@ impl Source for Reader {
                     .collect();
                 bytes += 64 + row.iter().map(|cell| 32 + cell.len()).sum::<usize>();
                 if bytes > MAX_TABLE_BYTES {
-                    return Err(format!(
-                        "the rows take more than {} MiB: use GROUP BY or LIMIT",
-                        MAX_TABLE_BYTES >> 20
-                    ));
+                    let problem = format!("the rows take more than {} MiB", MAX_TABLE_BYTES >> 20);
+                    return Err(RulerError::invalid(problem, "use GROUP BY or LIMIT"));
                 }
                 rows.push(row);
             }

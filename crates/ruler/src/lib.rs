@@ -10,6 +10,7 @@
 //! - Every node serves the `api` and the `pages`.
 
 mod active;
+mod alert_key;
 mod api;
 mod cause;
 mod data;
@@ -19,6 +20,7 @@ mod leader;
 mod metrics;
 mod options;
 mod pages;
+mod room;
 mod rows;
 mod ruler;
 mod rules;
@@ -26,10 +28,12 @@ mod scheduler;
 mod series;
 mod service;
 mod store;
+mod time;
 mod watch;
 
 pub use api::{Api, router};
 pub use data::Data;
+pub use error::RulerError;
 pub use options::{Receivers, RulerOptions};
 pub use pages::linked_pages;
 pub use ruler::Ruler;
@@ -37,11 +41,4 @@ pub use rules::{Override, Pack, RuleFile, rule_files, unit_test};
 pub use series::Sink;
 pub use store::Store;
 
-/// Returns the current time in Unix milliseconds.
-fn now() -> i64 {
-    bonghwa_cluster::seam::unix_nanos() / 1_000_000
-}
-
-const MINUTE: i64 = 60_000;
-const HOUR: i64 = 60 * MINUTE;
-const DAY: i64 = 24 * HOUR;
+use time::{DAY, HOUR, MINUTE, TimeRange, now};

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bonghwa_alerting::{Config, Site};
 
+use crate::error::Result;
 use crate::{Pack, RuleFile, rule_files};
 
 /// The configuration of a ruler. All rulers of a cluster need the same one, because any of them may
@@ -51,7 +52,7 @@ impl RulerOptions {
 
     /// Checks the files, and returns a message for each problem. `Err` means that a ruler would not
     /// start.
-    pub fn problems(&self) -> Result<Vec<String>, String> {
+    pub fn problems(&self) -> Result<Vec<String>> {
         let mut problems = self
             .receivers
             .as_ref()
@@ -95,14 +96,14 @@ pub enum Receivers {
 
 impl Receivers {
     /// Loads the receivers' configuration from its files.
-    pub fn load(&self) -> Result<Config, String> {
-        match self {
+    pub fn load(&self) -> Result<Config> {
+        Ok(match self {
             Receivers::File(path) => Config::load(path),
             Receivers::Telegram {
                 token_file,
                 chat_id,
                 api_url,
             } => Config::telegram(token_file, chat_id, api_url),
-        }
+        }?)
     }
 }

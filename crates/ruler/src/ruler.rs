@@ -7,6 +7,7 @@ use bonghwa_cluster::shards::{Shards, Work};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use crate::error::Result;
 use crate::{Data, RulerOptions, Sink, Store, leader, metrics, scheduler};
 
 /// Describes how the rule groups are divided among the rulers.
@@ -38,7 +39,7 @@ impl Ruler {
         store: Store,
         data: Data,
         sink: Arc<dyn Sink>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self> {
         let config = options
             .receivers
             .as_ref()

@@ -15,11 +15,13 @@ use tokio::sync::{Semaphore, watch};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::active::Active;
+use crate::alert_key::{AlertKey, AlertKeys, RaisedBy};
 use crate::data::Reader;
-use crate::error::{Result, RulerError};
+use crate::error::Result;
+use crate::room::AlertRoom;
 use crate::ruler::{Shared, WORK};
 use crate::rules::{Evaluation, GroupSpec, Outcome, PACK_NAMESPACE, Provenance, Rule};
-use crate::store::{ALERTS, GROUPS, PACK, STATUS, put_alert, room_for_alerts, tenant_of};
+use crate::store::{ALERTS, GROUPS, PACK, STATUS, put_alert, tenant_of};
 use crate::watch::{Check, Findings, Watcher};
 use crate::{MINUTE, Pack, metrics, now, series};
 
@@ -173,27 +175,35 @@ impl Runner {
     /// Loads the rules with their stored alerts. Ends the alerts of rules that were removed from
     /// the group.
     async fn restore(&self) -> Result<Vec<Rule>> {
-        let mut rules = self.spec.compile().map_err(RulerError::Rule)?;
+        let mut rules = self.spec.compile()?;
         let catalog = self.shared.store.confirm(&self.lease).await?;
         let status = STATUS.get(&catalog, &self.key).unwrap_or_default();
 
         let mut records = Vec::new();
         for rule in &mut rules {
-            let prefix = format!("{}/{}/", self.key, rule.id);
-            rule.active = Active::restore(ALERTS.under(&catalog, &prefix).map(|(_, alert)| alert));
+            let keys = AlertKeys::of_rule(&self.key, &rule.id);
+            rule.active = Active::restore(
+                ALERTS
+                    .under(&catalog, keys.prefix())
+                    .map(|(_, alert)| alert),
+            );
             let evaluated_at = status.evaluated_at.unwrap_or(0);
             for alert in rule.active.skip_pause(evaluated_at, self.interval(), now()) {
-                records.push(put_alert(&format!("{prefix}{}", alert.id), &alert));
+                records.push(put_alert(&keys.with_id(&alert.id), &alert));
             }
         }
 
         let orphans = ALERTS
             .under(&catalog, &format!("{}/", self.key))
             .filter(|(key, alert)| {
-                alert.ends_at.is_none()
-                    && rules
-                        .iter()
-                        .all(|rule| key.split('/').nth(2) != Some(&rule.id))
+                let is_of = |rule: &Rule| {
+                    AlertKey::source_of(key)
+                        == Some(RaisedBy::Rule {
+                            group: &self.key,
+                            rule: &rule.id,
+                        })
+                };
+                alert.ends_at.is_none() && !rules.iter().any(is_of)
             });
         let ended = orphans.map(|(key, alert)| {
             put_alert(
@@ -239,6 +249,7 @@ impl Runner {
         time: i64,
     ) -> Result<Vec<(f64, Option<String>)>> {
         let Shared { options, store, .. } = &*self.shared;
+        self.forget_displaced(rules);
         let reader = self.reader();
         let pack = self
             .is_pack
@@ -271,7 +282,9 @@ impl Runner {
                 Some(Err(error)) => Err(error.to_string()),
                 None => {
                     let _permit = self.permits.acquire().await;
-                    rule.evaluate(&evaluation).await
+                    rule.evaluate(&evaluation)
+                        .await
+                        .map_err(|error| error.to_string())
                 }
             };
             let problem = match outcome {
@@ -288,6 +301,16 @@ impl Runner {
             started = seam::now();
         }
         Ok(results)
+    }
+
+    /// Forgets the alerts that more urgent ones have displaced. They must find room again.
+    fn forget_displaced(&self, rules: &mut [Rule]) {
+        let catalog = self.shared.store.view.current();
+        for rule in rules {
+            let keys = AlertKeys::of_rule(&self.key, &rule.id);
+            rule.active
+                .retain(|alert| ALERTS.has(&catalog, &keys.with_id(&alert.id)));
+        }
     }
 
     async fn check(
@@ -335,42 +358,40 @@ impl Runner {
         // Write the most severe alerts first. A large write is split, and notifications may be sent
         // after its first part.
         outcome.alerts.sort_by_key(Alert::rank);
-        let prefix = format!("{}/{}", self.key, rule.id);
-        let record = |alert: &Alert| put_alert(&format!("{prefix}/{}", alert.id), alert);
+        let keys = AlertKeys::of_rule(&self.key, &rule.id);
+        let catalog = store.view.current();
         let mut room = None;
-        let overflows = |alert: &mut Alert| {
-            alert.active_at == time && {
-                let room =
-                    room.get_or_insert_with(|| room_for_alerts(&store.view.current(), &tenant));
-                *room = room.saturating_sub(prefix.len() + record(alert).value.len());
-                *room == 0
+        let mut records = Vec::new();
+        let mut left_out = HashSet::new();
+        for alert in &outcome.alerts {
+            let record = put_alert(&keys.with_id(&alert.id), alert);
+            let is_new = alert.active_at == time;
+            if !is_new
+                || room
+                    .get_or_insert_with(|| AlertRoom::new(&catalog, &tenant))
+                    .admit(alert, &record)
+            {
+                records.push(record);
+            } else {
+                left_out.insert(&alert.id);
             }
-        };
-        let left_out: HashSet<String> = outcome
-            .alerts
-            .extract_if(.., overflows)
-            .map(|alert| alert.id)
-            .collect();
+        }
         if !left_out.is_empty() {
-            rule.active = Active::restore(
-                rule.active
-                    .iter()
-                    .filter(|alert| !left_out.contains(&alert.id))
-                    .cloned(),
-            );
+            rule.active.retain(|alert| !left_out.contains(&alert.id));
             outcome.problem = Some(format!(
                 "there is no room for {} new alerts: narrow the rules that raise many",
                 left_out.len()
             ));
         }
+
+        let displaced = room.map(|room| room.displaced).unwrap_or_default();
         store
-            .write(&self.lease, outcome.alerts.iter().map(record).collect())
+            .write(&self.lease, [displaced, records].concat())
             .await?;
-        Ok(
-            series::write(&**sink, &tenant, &outcome.samples, outcome.time)
-                .await
-                .err()
-                .or(outcome.problem),
-        )
+        let written = series::write(&**sink, &tenant, &outcome.samples, outcome.time).await;
+        Ok(written
+            .err()
+            .map(|error| error.to_string())
+            .or(outcome.problem))
     }
 }

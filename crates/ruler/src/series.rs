@@ -6,6 +6,8 @@ use bonghwa_timeseries::{Histogram, Point, ResetHint, Sample};
 use bytes::Bytes;
 use prost::encoding::{bytes as nested, double, int64, sint32, string, uint32};
 
+use crate::error::Result;
+
 const SERIES_PER_REQUEST: usize = 2000;
 
 /// Stores series.
@@ -13,7 +15,7 @@ const SERIES_PER_REQUEST: usize = 2000;
 pub trait Sink: Send + Sync {
     /// Takes an uncompressed `io.prometheus.write.v2.Request`. Queries see its samples when this
     /// returns.
-    async fn write(&self, tenant: &TenantId, request: Bytes) -> Result<(), String>;
+    async fn write(&self, tenant: &TenantId, request: Bytes) -> Result<()>;
 }
 
 /// Writes samples that all have the timestamp `time`, in Unix milliseconds.
@@ -22,7 +24,7 @@ pub(crate) async fn write(
     tenant: &TenantId,
     samples: &[Sample],
     time: i64,
-) -> Result<(), String> {
+) -> Result<()> {
     for samples in samples.chunks(SERIES_PER_REQUEST) {
         sink.write(tenant, request(samples, time).into()).await?;
     }

@@ -4,6 +4,7 @@
 use bonghwa_alerting::{Alert, Labels, annotation, clip, rfc3339};
 use serde::{Deserialize, Serialize};
 
+use crate::TimeRange;
 use crate::data::literal;
 use crate::error::Result;
 use crate::rows::Row;
@@ -156,8 +157,8 @@ impl ServiceRows {
         ServiceRows(condition)
     }
 
-    /// Returns the condition for a period of Unix milliseconds. The end is exclusive.
-    pub fn during(&self, column: &str, (from, to): (i64, i64)) -> String {
+    /// Returns the condition for the rows whose column is in a range.
+    pub fn during(&self, column: &str, TimeRange { from, to }: TimeRange) -> String {
         let [from, to] = [from, to].map(rfc3339);
         format!("{} AND {column} >= '{from}' AND {column} < '{to}'", self.0)
     }

@@ -59,11 +59,6 @@ pub(crate) const DECISIONS: Table<Decision> = Table::new("error-state-1/");
 /// How far the errors are counted, keyed by tenant.
 pub(crate) const CURSORS: Table<Cursor> = Table::new("error-cursor-1/");
 
-/// The `GROUP` part of the key for alerts that were received over HTTP.
-pub(crate) const POSTED: &str = "posted";
-/// The `GROUP` part of the key for alerts about Bonghwa itself.
-pub(crate) const HEALTH: &str = "health";
-
 /// A write above this size is split, so that it does not delay meta's other commands.
 const COMMAND_BYTES: usize = 1 << 20;
 
@@ -76,11 +71,9 @@ pub(crate) struct TenantConfig {
 }
 
 impl TenantConfig {
-    pub fn compile(&self) -> Result<Config, String> {
-        Config::parse(
-            &self.alertmanager_config,
-            Origin::Request(&self.template_files),
-        )
+    pub fn compile(&self) -> Result<Config> {
+        let origin = Origin::Request(&self.template_files);
+        Ok(Config::parse(&self.alertmanager_config, origin)?)
     }
 }
 
@@ -135,6 +128,20 @@ impl<T: Serialize + DeserializeOwned + 'static> Table<T> {
             .collect()
     }
 
+    /// Returns the size of the records whose keys begin with a prefix.
+    pub fn bytes(&self, catalog: &Catalog, prefix: &str) -> usize {
+        let records = self.raw(catalog, prefix);
+        records.map(|(key, value)| key.len() + value.len()).sum()
+    }
+
+    /// Like [`Table::bytes`], after a write to one of these keys.
+    pub fn bytes_with(&self, catalog: &Catalog, prefix: &str, write: &v1::Record) -> usize {
+        let key = write.key.len() - self.0.len();
+        let replaced = catalog.records().get(&write.key);
+        let replaced = replaced.map_or(0, |value| key + value.len());
+        self.bytes(catalog, prefix) - replaced + key + write.value.len()
+    }
+
     /// Returns the full key of each record that cannot be decoded, and the reason.
     pub fn undecodable(&self, catalog: &Catalog) -> Vec<(String, String)> {
         let failure = |(key, value): (&str, &Bytes)| {
@@ -175,13 +182,6 @@ pub(crate) fn tenant_of(key: &str) -> TenantId {
         .unwrap_or_else(TenantId::default_tenant)
 }
 
-/// Returns the `TENANT/GROUP` at the start of an alert's key.
-pub(crate) fn group_of(key: &str) -> &str {
-    key.match_indices('/')
-        .nth(1)
-        .map_or(key, |(at, _)| &key[..at])
-}
-
 /// Hashes texts for use as a part of a key.
 pub(crate) fn hashed(texts: &[&str]) -> String {
     format!(
@@ -200,22 +200,6 @@ pub(crate) fn alerts<'a>(catalog: &'a Catalog, prefix: &str) -> Vec<(&'a str, Al
             .extend(EVIDENCE.get(catalog, &alert.id).unwrap_or_default());
     }
     alerts
-}
-
-/// Returns the bytes of new alerts that a tenant may still store. The limit leaves room for other
-/// tenants, and for silences.
-pub(crate) fn room_for_alerts(catalog: &Catalog, tenant: &TenantId) -> usize {
-    const OF_TENANT: usize = 12 << 20;
-    const OF_ALL: usize = 20 << 20;
-    let used = |prefix: &str| {
-        ALERTS
-            .raw(catalog, prefix)
-            .map(|(key, value)| key.len() + value.len())
-            .sum()
-    };
-    OF_TENANT
-        .saturating_sub(used(&format!("{tenant}/")))
-        .min(OF_ALL.saturating_sub(used("")))
 }
 
 /// Returns the write that stores an alert. An alert that ended before it fired is deleted instead,
@@ -293,4 +277,14 @@ impl Store {
             .await
             .map_err(|error| RulerError::Meta(error.to_string()))
     }
+}
+
+/// Returns the catalog after a write.
+#[cfg(test)]
+pub(crate) fn with_records(catalog: &Catalog, records: Vec<v1::Record>) -> Catalog {
+    let change = v1::Change {
+        records,
+        ..Default::default()
+    };
+    catalog.apply(catalog.version() + 1, &change).unwrap()
 }

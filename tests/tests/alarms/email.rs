@@ -51,7 +51,7 @@ async fn a_mail_outlasts_refusals_and_mistakes_name_their_key() -> Result<()> {
         &mail,
         &[
             "RCPT TO:<a@example.com>\nRCPT TO:<b@example.com>\n",
-            "ubject: cart  Bcc: c@example.com fails\n",
+            "ubject: cart Bcc: c@example.com fails\n",
         ],
     )?;
     has(

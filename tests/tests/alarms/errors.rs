@@ -35,12 +35,12 @@ pub(super) async fn page_of(server: &Server, text: &str) -> Result<String> {
     anyhow::bail!("no page has {text:?}")
 }
 
-fn record(line: &str, age: f64) -> Value {
+pub(super) fn record(line: &str, age: f64) -> Value {
     json!({ "timeUnixNano": ago(age), "severityNumber": 17, "body": { "stringValue": line } })
 }
 
 /// `service` is a name, perhaps followed by a space and a version.
-async fn log(server: &Server, service: &str, records: Vec<Value>) -> Result<()> {
+pub(super) async fn log(server: &Server, service: &str, records: Vec<Value>) -> Result<()> {
     let (name, version) = service.split_once(' ').unwrap_or((service, ""));
     let resource = [("service.name", name), ("service.version", version)];
     let resource = json!({ "attributes": attributes(&resource) });
@@ -291,7 +291,7 @@ async fn a_flood_of_kinds_overflows_and_another_service_gets_through() -> Result
     huge["attributes"] = attributes(&[("exception.stacktrace", &causes)]);
     let kinds = (0..2000).map(|n| record(&format!("no {}", word(n)), 0.0));
     log(&server, "flood", [huge].into_iter().chain(kinds).collect()).await?;
-    answers(&server.url("/api/v1/alerts"), &["Too many kinds of errors"]).await?;
+    world.chat.shows(&["Too many kinds of errors"]).await?;
 
     log(&server, "calm", vec![record("no disk", 0.0)]).await?;
     world.chat.shows(&["calm", "no disk"]).await?;
@@ -307,5 +307,146 @@ async fn a_flood_of_kinds_overflows_and_another_service_gets_through() -> Result
         "{:?}",
         world.chat.messages()
     );
+    server.stop().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_huge_stack_with_a_cycle_and_ids_in_types_make_one_group_each() -> Result<()> {
+    let world = World::new().await?;
+    let mut server = watching(&world, "").await?;
+    let cause = "Caused by: a.LoopError: again\n\tat shop.A.b(A.java:1)\n\t... 9 more\n";
+    let stack = format!(
+        "a.FirstError: x\n\tat shop.A.a(A.java:2)\n{}Caused by: [CIRCULAR REFERENCE: a.FirstError: x]",
+        cause.repeat(16_000)
+    );
+    ensure!(stack.len() > 1_000_000);
+    let mut huge = record("huge", 0.0);
+    huge["attributes"] = attributes(&[("exception.stacktrace", &stack)]);
+    let with_id = |n: u64| {
+        let kind = format!(
+            "a.Failure{n}_{:016x}",
+            n.wrapping_mul(0x9e37_79b9_7f4a_7c15)
+        );
+        let mut record = record("typed", 0.0);
+        record["attributes"] = attributes(&[("exception.type", &kind)]);
+        record
+    };
+    log(
+        &server,
+        "shop",
+        (1..=300).map(with_id).chain([huge]).collect(),
+    )
+    .await?;
+
+    world.chat.shows(&["300 errors", "a.Failure"]).await?;
+    world
+        .chat
+        .shows(&["huge\na.LoopError: again\nat shop.A.b"])
+        .await?;
+    let stored = answers(&server.url("/api/v1/errors"), &[]).await?;
+    ensure!(
+        groups(&server).await?.len() == 2 && stored.len() < 2_000,
+        "{stored}"
+    );
+    let page = answers(&page_of(&server, "huge").await?, &["CIRCULAR REFERENCE"]).await?;
+    ensure!(page.len() < 100_000, "the page has {} bytes", page.len());
+    server.stop().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn exports_that_failed_while_bonghwa_was_away_are_no_errors() -> Result<()> {
+    let world = World::new().await?;
+    let mut server = watching(&world, "").await?;
+    let scope =
+        |name: &str, record: Value| json!({ "scope": { "name": name }, "logRecords": [record] });
+    let exporter = "opentelemetry.exporter.otlp.proto.http.metric_exporter";
+    let mut later = record("it is refused", 0.0);
+    later["timeUnixNano"] = (ago(0.0) + 50_000_000_000).into();
+    let scopes = [
+        scope(exporter, record("it timed out", 100.0)),
+        scope("billing", record("no rate", 100.0)),
+        scope(exporter, later),
+    ];
+    post(
+        &server.url("/v1/logs"),
+        &json!({ "resourceLogs": [{ "scopeLogs": scopes }] }),
+    )
+    .await?;
+
+    let all = answers(&server.url("/api/v1/errors"), &["no rate", "it is refused"]).await?;
+    ensure!(!all.contains("timed out"), "{all}");
+    server.stop().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_delete_erases_the_sample_of_its_line_only() -> Result<()> {
+    let world = World::new().await?;
+    let mut server = watching(&world, "").await?;
+    log(
+        &server,
+        "shop",
+        vec![record("no card 4111", 5.0), record("no disk", 5.0)],
+    )
+    .await?;
+    let errors = server.url("/api/v1/errors");
+    answers(&errors, &["no card 4111", "no disk"]).await?;
+
+    let query = [
+        ("query", r#"{service_name="shop"} |= "4111""#),
+        ("start", &(ago(60.0) / 1_000_000_000).to_string()),
+    ];
+    send(
+        client()
+            .post(server.url("/loki/api/v1/delete"))
+            .query(&query),
+    )
+    .await?;
+    let left = answers(&errors, &[r#""line":"""#]).await?;
+    ensure!(!left.contains("card") && left.contains("no disk"), "{left}");
+
+    log(&server, "shop", vec![record("no card 7", 0.0)]).await?;
+    answers(&errors, &["no card 7", r#""count":2"#, "no disk"]).await?;
+    server.stop().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn damaged_blocks_hold_back_no_new_error() -> Result<()> {
+    fn damage(directory: &std::path::Path) -> Result<usize> {
+        let mut count = 0;
+        for entry in std::fs::read_dir(directory)? {
+            let path = entry?.path();
+            if path.is_dir() {
+                count += damage(&path)?;
+            } else if path.extension().is_some_and(|end| end == "parquet") {
+                std::fs::write(&path, vec![0; path.metadata()?.len() as usize])?;
+                count += 1;
+            }
+        }
+        Ok(count)
+    }
+
+    let world = World::new().await?;
+    let mut server = world.server("ruler: { rule_pack: none }").await?;
+    // Later reads leave the old line out, but they all fail on the span.
+    log(&server, "shop", vec![record("long ago", 3000.0)]).await?;
+    let span = json!({
+        "traceId": format!("{:032x}", 1), "spanId": format!("{:016x}", 1), "name": "a", "kind": 2,
+        "startTimeUnixNano": ago(0.0), "endTimeUnixNano": ago(0.0), "status": { "code": 2 },
+    });
+    let spans = json!({ "resourceSpans": [{ "scopeSpans": [{ "spans": [span] }] }] });
+    post(&server.url("/v1/traces"), &spans).await?;
+    server.flush().await?;
+    server.stop().await?;
+    ensure!(damage(&server.objects())? >= 2);
+
+    world.file("bonghwa.yaml", &format!("ruler: {{ {PERSON} }}"))?;
+    server.restart().await?;
+    log(&server, "shop", vec![record("no disk", 0.0)]).await?;
+    world.chat.shows(&["New error", "no disk"]).await?;
+    answers(
+        &server.url("/api/v1/rules?rule_name[]=ErrorLogs"),
+        &[r#""health":"err""#],
+    )
+    .await?;
     server.stop().await
 }

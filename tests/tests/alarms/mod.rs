@@ -4,6 +4,7 @@ mod causes;
 mod email;
 mod errors;
 mod failover;
+mod guards;
 mod loki;
 mod peers;
 mod recorded;
@@ -13,6 +14,7 @@ mod services;
 mod small_machine;
 mod story;
 mod telegram;
+mod upgrade;
 
 use std::time::{Duration, SystemTime};
 

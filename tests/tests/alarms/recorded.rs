@@ -53,7 +53,7 @@ pub(super) async fn replay(server: &Server, exports: &Value, paths: &[&str]) -> 
 
 /// Each fault was hit four times: with two values, in two releases whose lines differ. Most are
 /// reported by one or two log lines, and by up to three spans.
-async fn groups_are_the_faults(first: &str, second: &str) -> Result<()> {
+async fn groups_are_the_faults(first: &str, second: &str, restarts: bool) -> Result<()> {
     let world = World::new().await?;
     let mut server = watching(&world, "").await?;
     let mut recordings = Vec::new();
@@ -75,6 +75,11 @@ async fn groups_are_the_faults(first: &str, second: &str) -> Result<()> {
             let line = format!("{marker} {step}");
             error(&server.url(""), "default", "marker", &line).await?;
             answers(&server.url("/api/v1/errors"), &[&line]).await?;
+        }
+        // The next ruler must also know which failures are counted.
+        if marker == "first" && restarts {
+            server.stop().await?;
+            server.restart().await?;
         }
     }
 
@@ -105,12 +110,12 @@ async fn groups_are_the_faults(first: &str, second: &str) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_real_fault_is_one_group_if_logs_come_first() -> Result<()> {
-    groups_are_the_faults("/v1/logs", "/v1/traces").await
+    groups_are_the_faults("/v1/logs", "/v1/traces", false).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_real_fault_is_one_group_if_spans_come_first() -> Result<()> {
-    groups_are_the_faults("/v1/traces", "/v1/logs").await
+async fn each_real_fault_is_one_group_if_spans_come_before_a_restart() -> Result<()> {
+    groups_are_the_faults("/v1/traces", "/v1/logs", true).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -294,7 +294,7 @@ async fn requests_that_stop_are_told_only_while_the_process_lives() -> Result<()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_service_that_a_collector_has_dropped_is_down_in_its_environment() -> Result<()> {
+async fn behind_a_collector_an_outage_and_a_crash_loop_are_told_and_a_job_is_not() -> Result<()> {
     let world = World::new().await?;
     let mut server = watching(&world, "").await?;
     // These are the series that a scrape of the Collector's `prometheus` exporter gives.
@@ -311,15 +311,34 @@ async fn a_service_that_a_collector_has_dropped_is_down_in_its_environment() -> 
         .await
     };
     let info = |cluster| [("exported_job", "shop/pay"), ("cluster", cluster)];
-    scraped("app_target_info", 600.0, &info("prod")).await?;
+    for age in [3000.0, 600.0] {
+        scraped("app_target_info", age, &info("prod")).await?;
+    }
     scraped("app_target_info", 0.0, &info("dev")).await?;
+
+    // Each instance lives for a moment, and the exporter repeats it for five minutes.
+    serve(&server, "web", "GET /", [(-1.0, 0.1)]).await?;
+    for service in ["web", "cron"] {
+        for (instance, started) in [("a", 800.0), ("b", 750.0), ("c", 700.0), ("d", 650.0)] {
+            let labels = [("exported_job", service), ("exported_instance", instance)];
+            let lives = service == "web" && instance == "d";
+            for age in [started, if lives { 0.0 } else { started - 310.0 }] {
+                scraped("app_target_info", age, &labels).await?;
+            }
+        }
+    }
     scraped("up", 0.0, &[]).await?;
 
     world
         .chat
         .shows(&["FIRING", "Service down", "pay · prod · shop"])
         .await?;
-    ensure!(active(&server).await? == ["ServiceDown pay"]);
+    world
+        .chat
+        .shows(&["Crash loop", "web", "3 restarts"])
+        .await?;
+    let names = active(&server).await?;
+    ensure!(names == ["CrashLoop web", "ServiceDown pay"], "{names:?}");
     scraped("app_target_info", 0.0, &info("prod")).await?;
     world.chat.shows(&["RESOLVED", "Back after"]).await?;
     server.stop().await

@@ -17,6 +17,7 @@ use serde_json::Value;
 
 use super::{Failure, Fields, Kind, TIMEOUT, Transport, text};
 use crate::clip;
+use crate::error::{AlertingError, Result};
 use crate::message::Markup;
 
 /// The port on which TLS begins at once.
@@ -35,7 +36,7 @@ pub(super) const KIND: Kind = Kind {
 };
 
 /// Finds the configuration errors that can be detected without an alert.
-pub(super) fn check(fields: &Fields) -> Result<(), String> {
+pub(super) fn check(fields: &Fields) -> Result<()> {
     for key in ["to", "from"]
         .into_iter()
         .filter(|key| !fields.text(key).contains("{{"))
@@ -43,15 +44,16 @@ pub(super) fn check(fields: &Fields) -> Result<(), String> {
         mailboxes(key, fields.text(key))?;
     }
     if !["", fields.text("auth_username")].contains(&fields.text("auth_identity")) {
-        return Err(
-            "`auth_identity` differs from `auth_username`, which is not supported: leave it out"
-                .into(),
-        );
+        return Err(AlertingError::key(
+            "auth_identity",
+            "differs from `auth_username`, which is not supported",
+            "leave it out",
+        ));
     }
     smarthost(fields).map(drop)
 }
 
-fn smarthost(fields: &Fields) -> Result<(&str, u16), String> {
+fn smarthost(fields: &Fields) -> Result<(&str, u16)> {
     let parts = fields
         .text("smarthost")
         .rsplit_once(':')
@@ -59,11 +61,15 @@ fn smarthost(fields: &Fields) -> Result<(&str, u16), String> {
     let parts =
         parts.and_then(|(host, port)| Some((host.trim_matches(['[', ']']), port.parse().ok()?)));
     parts.ok_or_else(|| {
-        "`smarthost` is no host with a port: write it like smtp.example.com:587".into()
+        AlertingError::key(
+            "smarthost",
+            "is no host with a port",
+            "write it like smtp.example.com:587",
+        )
     })
 }
 
-fn mailboxes(key: &str, list: &str) -> Result<Vec<Mailbox>, String> {
+fn mailboxes(key: &str, list: &str) -> Result<Vec<Mailbox>> {
     let parsed = list
         .trim()
         .trim_end_matches(',')
@@ -71,9 +77,10 @@ fn mailboxes(key: &str, list: &str) -> Result<Vec<Mailbox>, String> {
         .map(Vec::from)
         .unwrap_or_default();
     match parsed.is_empty() {
-        true => Err(format!(
-            "`{key}` is {:?}: write addresses like a@example.com, with commas between",
-            clip(list, 80)
+        true => Err(AlertingError::key(
+            key,
+            format!("is {:?}", clip(list, 80)),
+            "write addresses like a@example.com, with commas between",
         )),
         false => Ok(parsed),
     }
@@ -81,7 +88,7 @@ fn mailboxes(key: &str, list: &str) -> Result<Vec<Mailbox>, String> {
 
 /// Builds the mail from the rendered settings. As in Alertmanager, only `to` decides who receives
 /// it.
-fn message(keys: &Value) -> Result<Message, String> {
+fn message(keys: &Value) -> Result<Message> {
     let (from, to) = (
         mailboxes("from", text(&keys["from"]))?.remove(0),
         mailboxes("to", text(&keys["to"]))?,
@@ -92,7 +99,7 @@ fn message(keys: &Value) -> Result<Message, String> {
     );
     let one_line = |value: &Value| clip(text(value).replace(char::is_control, " ").trim(), 900);
     let mut mail = Message::builder()
-        .envelope(envelope.map_err(|error| error.to_string())?)
+        .envelope(envelope?)
         .message_id(Some(format!(
             "<{:x}.{:x}@{}>",
             seam::unix_nanos(),
@@ -106,8 +113,13 @@ fn message(keys: &Value) -> Result<Message, String> {
         let valid = HeaderName::new_from_ascii(name.clone())
             .ok()
             .filter(|_| !name.contains(char::is_control));
-        let name = valid
-            .ok_or_else(|| format!("`headers` has {name:?}: use letters, digits and dashes"))?;
+        let name = valid.ok_or_else(|| {
+            AlertingError::key(
+                "headers",
+                format!("has {name:?}"),
+                "use letters, digits and dashes",
+            )
+        })?;
         mail = mail.raw_header(HeaderValue::new(name, one_line(value)));
     }
     let mail = match [&keys["text"], &keys["html"]].map(|body| text(body).to_owned()) {
@@ -115,7 +127,7 @@ fn message(keys: &Value) -> Result<Message, String> {
         [plain, html] if plain.is_empty() => mail.singlepart(SinglePart::html(html)),
         [plain, html] => mail.multipart(MultiPart::alternative_plain_html(plain, html)),
     };
-    mail.map_err(|error| format!("`headers`: {error}"))
+    Ok(mail?)
 }
 
 /// Sends the mail, and returns the server's answer.
@@ -130,14 +142,14 @@ pub(super) async fn send(
         let answer = connection
             .send(mail.envelope(), &mail.formatted())
             .await
-            .map_err(failed("`from` and `to`"))?;
+            .map_err(failed(fields, "`from` and `to`"))?;
         Ok((
             connection,
-            format!(
+            fields.shown(format!(
                 "{} {}",
                 answer.code(),
                 answer.first_line().unwrap_or_default()
-            ),
+            )),
         ))
     };
     let silent = |_| {
@@ -148,10 +160,7 @@ pub(super) async fn send(
     let sent = seam::timeout(TIMEOUT * 3, sending)
         .await
         .unwrap_or_else(silent);
-    let (mut connection, answer) = sent.map_err(|failure| Failure {
-        message: fields.redact(failure.message),
-        ..failure
-    })?;
+    let (mut connection, answer) = sent?;
     // The server has the mail, whatever happens now.
     let _ = seam::timeout(TIMEOUT / 10, connection.quit()).await;
     Ok(answer)
@@ -163,7 +172,7 @@ async fn connect(fields: &Fields, options: &TlsOptions) -> Result<AsyncSmtpConne
         smarthost(fields).map_err(Failure::lasting)?,
         ClientId::Domain(fields.text("hello").into()),
     );
-    let tls = || seam::in_place(|| tls(host, options));
+    let tls = || seam::in_place(|| tls(fields, host, options));
     let implicit = fields.flag("force_implicit_tls")
         || fields.text("force_implicit_tls").is_empty() && port == IMPLICIT_TLS;
     let connecting = AsyncSmtpConnection::connect_tokio1(
@@ -175,17 +184,17 @@ async fn connect(fields: &Fields, options: &TlsOptions) -> Result<AsyncSmtpConne
     );
     let mut connection = connecting
         .await
-        .map_err(failed("`smarthost` and `tls_config`"))?;
+        .map_err(failed(fields, "`smarthost` and `tls_config`"))?;
     if fields.flag("require_tls") && !implicit {
         connection
             .starttls(tls()?, &hello)
             .await
-            .map_err(failed("`require_tls` and `tls_config`"))?;
+            .map_err(failed(fields, "`require_tls` and `tls_config`"))?;
     }
     if !fields.text("auth_username").is_empty() {
         if !connection.is_encrypted() && !matches!(host, "localhost" | "127.0.0.1" | "::1") {
             return Err(Failure::lasting(
-                "the password would travel unencrypted: set `require_tls: true`".into(),
+                "the password would travel unencrypted: set `require_tls: true`",
             ));
         }
         let credentials = Credentials::new(
@@ -195,15 +204,15 @@ async fn connect(fields: &Fields, options: &TlsOptions) -> Result<AsyncSmtpConne
         connection
             .auth(DEFAULT_MECHANISMS, &credentials)
             .await
-            .map_err(failed("`auth_username` and `auth_password`"))?;
+            .map_err(failed(fields, "`auth_username` and `auth_password`"))?;
     }
     Ok(connection)
 }
 
-fn tls(host: &str, options: &TlsOptions) -> Result<TlsParameters, Failure> {
+fn tls(fields: &Fields, host: &str, options: &TlsOptions) -> Result<TlsParameters, Failure> {
     let (Files { ca, cert, key }, wrong) = (
         Files::read(options).map_err(Failure::passing)?,
-        failed("`tls_config`"),
+        failed(fields, "`tls_config`"),
     );
     let mut tls = TlsParameters::builder(options.server_name.as_deref().unwrap_or(host).into())
         .dangerous_accept_invalid_certs(options.insecure_skip_verify)
@@ -223,9 +232,9 @@ fn tls(host: &str, options: &TlsOptions) -> Result<TlsParameters, Failure> {
 }
 
 /// SMTP replies 4xx are temporary failures, and 5xx are permanent.
-fn failed(keys: &'static str) -> impl Fn(smtp::Error) -> Failure {
+fn failed(fields: &Fields, keys: &'static str) -> impl Fn(smtp::Error) -> Failure {
     move |error| Failure {
-        message: format!("{}: check {keys}", clip(&error.to_string(), 400)),
+        message: format!("{}: check {keys}", fields.shown(error.to_string())),
         retry: !error.is_permanent(),
     }
 }

@@ -4,18 +4,23 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use bonghwa_gotemplate::{self as gotemplate, Context, Template};
-use bonghwa_promconfig::read::{read, unknown_key};
+use bonghwa_promconfig::file;
+use bonghwa_promconfig::read::unknown_key;
 use bonghwa_promconfig::values::flag;
-use bonghwa_promconfig::{file, yaml};
 use serde_json::Value;
 
-use super::{Kind, is_on, text};
+use super::{Kind, excerpt, is_on, text};
 use crate::Notification;
+use crate::error::{AlertingError, Result, read, yaml};
 use crate::message::Markup;
+use crate::secrets::Secrets;
 
 /// The maximum number of visible characters in the built-in message text. Escaping may double the
 /// length, and Discord accepts at most 4,096 characters.
 const TEXT_BUDGET: usize = 2000;
+
+/// The keys that hold the address of a provider.
+const ADDRESSES: [&str; 3] = ["url", "api_url", "webhook_url"];
 
 /// The named templates that Alertmanager files call or redefine, with their output here.
 const NAMED: [(&str, &str); 7] = [
@@ -49,14 +54,14 @@ const NAMED: [(&str, &str); 7] = [
     ),
 ];
 
-pub(crate) fn default_templates() -> Result<Template, String> {
+pub(crate) fn default_templates() -> Result<Template> {
     let define = |(body, names): (&'static str, &'static str)| {
         names
             .split(' ')
             .map(move |name| format!("{{{{ define {name:?} }}}}{body}{{{{ end }}}}"))
     };
-    Template::parse(&NAMED.into_iter().flat_map(define).collect::<String>())
-        .map_err(|error| error.to_string())
+    let text: String = NAMED.into_iter().flat_map(define).collect();
+    Ok(Template::parse(&text)?)
 }
 
 pub(super) type Keys = BTreeMap<String, serde_yaml_ng::Value>;
@@ -70,15 +75,16 @@ pub(crate) struct Shared<'a> {
 
 impl Shared<'_> {
     /// Returns the value of a key, or the content of the file that `KEY_file` names.
-    fn find(&self, keys: &Keys, key: &str) -> Option<Result<Value, String>> {
+    fn find(&self, keys: &Keys, key: &str) -> Option<Result<Value>> {
         if let Some(value) = keys.get(key) {
             return Some(read(value.clone(), key));
         }
         let path = self
             .directory
             .join(keys.get(&format!("{key}_file"))?.as_str()?);
-        let content = file::read(&path)
-            .map_err(|error| format!("`{key}_file` is {}: {error}", path.display()));
+        let content = file::read(&path).map_err(|error| {
+            AlertingError::File(error).within(format!("`{key}_file` is {}", path.display()))
+        });
         Some(content.map(|content| content.trim().into()))
     }
 }
@@ -89,18 +95,15 @@ pub(super) struct Fields {
     values: BTreeMap<String, Value>,
     /// The parsed templates, by their source text.
     templates: BTreeMap<String, Template>,
-    secrets: Vec<String>,
+    pub secrets: Secrets,
 }
 
 impl Fields {
-    pub fn read(kind: &'static Kind, given: Keys, shared: &Shared<'_>) -> Result<Self, String> {
+    pub fn read(kind: &'static Kind, given: Keys, shared: &Shared<'_>) -> Result<Self> {
         let defaults: BTreeMap<String, Value> = read(yaml(kind.defaults)?, "")?;
         if let Some(unknown) = given.keys().find(|key| !defaults.contains_key(*key)) {
-            return Err(unknown_key(
-                "",
-                unknown,
-                defaults.keys().map(String::as_str).chain(["http_config"]),
-            ));
+            let known = defaults.keys().map(String::as_str).chain(["http_config"]);
+            return Err(AlertingError::syntax(unknown_key("", unknown, known)));
         }
         let (values, templates, secrets) = Default::default();
         let mut fields = Fields {
@@ -115,21 +118,19 @@ impl Fields {
                 .or_else(|| shared.find(shared.global, &format!("{}{key}", kind.global)));
             let value = found.transpose()?.unwrap_or_else(|| default.clone());
             if kind.required.contains(&key.as_str()) && text(&value).is_empty() {
-                return Err(format!("`{key}` is missing: add it"));
+                return Err(AlertingError::Missing(key.clone()));
             }
             check(key, &value, default)?;
             // A password may contain `{{`, and is no template.
             if key != "auth_password" {
                 fields
                     .compile(&value, shared.templates)
-                    .map_err(|error| format!("`{key}`: {error}"))?;
+                    .map_err(|error| AlertingError::from(error).within(format!("`{key}`")))?;
             }
-            if defaults.contains_key(&format!("{key}_file")) && key != "chat_id" {
-                let path = url::Url::parse(text(&value)).map(|url| url.path().to_owned());
-                fields.secrets.extend(
-                    Some(path.unwrap_or_else(|_| text(&value).into()))
-                        .filter(|secret| secret.len() > 8),
-                );
+            if ADDRESSES.contains(&key.as_str()) {
+                fields.secrets.add_url(text(&value));
+            } else if defaults.contains_key(&format!("{key}_file")) && key != "chat_id" {
+                fields.secrets.add(text(&value));
             }
             fields.values.insert(key.clone(), value);
         }
@@ -161,11 +162,9 @@ impl Fields {
         self.values.get(key).is_some_and(is_on)
     }
 
-    /// Hides the secrets that an answer repeats, as the error page of a proxy does.
-    pub fn redact(&self, answer: String) -> String {
-        self.secrets
-            .iter()
-            .fold(answer, |answer, secret| answer.replace(secret, "<secret>"))
+    /// Returns the start of a provider's answer, without the secrets that it repeats.
+    pub fn shown(&self, answer: String) -> String {
+        excerpt(&self.secrets.hide(answer))
     }
 
     /// Returns all keys, with their templates rendered. The built-in message takes the place of a
@@ -231,26 +230,28 @@ impl Fields {
 
 /// Checks that a value has the form of its default. The error does not show the value, which may be
 /// a secret.
-fn check(key: &str, value: &Value, default: &Value) -> Result<(), String> {
+fn check(key: &str, value: &Value, default: &Value) -> Result<()> {
     let is_address =
         || url::Url::parse(text(value)).is_ok_and(|url| matches!(url.scheme(), "http" | "https"));
-    let wanted = match default {
+    let (problem, remedy) = match default {
         Value::Array(_)
             if !value
                 .as_array()
                 .is_some_and(|items| items.iter().all(|item| !item.is_array())) =>
         {
-            "list: begin each item with `-`"
+            ("is no list", "begin each item with `-`")
         }
-        Value::Object(_) if !value.is_object() => "section: write `name: value` below it",
-        Value::String(_) if !value.is_string() => "text: put it in quotes",
-        _ if flag(default).is_ok() && flag(value).is_err() => "boolean: write true or false",
-        _ if matches!(key, "url" | "api_url" | "webhook_url") && !is_address() => {
-            "web address: begin it with https://"
+        Value::Object(_) if !value.is_object() => ("is no section", "write `name: value` below it"),
+        Value::String(_) if !value.is_string() => ("is no text", "put it in quotes"),
+        _ if flag(default).is_ok() && flag(value).is_err() => {
+            ("is no boolean", "write true or false")
+        }
+        _ if ADDRESSES.contains(&key) && !is_address() => {
+            ("is no web address", "begin it with https://")
         }
         _ => return Ok(()),
     };
-    Err(format!("`{key}` is no {wanted}"))
+    Err(AlertingError::key(key, problem, remedy))
 }
 
 fn map_texts(value: &Value, map: &mut dyn FnMut(&str) -> String) -> Value {

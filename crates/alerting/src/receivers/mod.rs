@@ -12,7 +12,7 @@ mod webhooks;
 use std::time::Duration;
 
 use bonghwa_promconfig::client::{Client, describe, read_all};
-use bonghwa_promconfig::read::read;
+
 use bonghwa_promconfig::values::flag;
 use bonghwa_promconfig::{HttpOptions, TlsOptions};
 use serde_json::Value;
@@ -22,7 +22,8 @@ pub(crate) use fields::{Shared, default_templates};
 pub use pace::Pace;
 pub use telegram::Posted;
 
-use crate::message::Markup;
+use crate::error::{AlertingError, Result, read};
+use crate::message::{Markup, printable};
 use crate::{Notification, clip};
 
 /// How long a provider may take to answer.
@@ -108,16 +109,16 @@ impl Failure {
         }
     }
 
-    fn lasting(message: String) -> Self {
+    fn lasting(message: impl ToString) -> Self {
         Failure {
-            message,
+            message: message.to_string(),
             retry: false,
         }
     }
 
     fn of_status(status: u16, answer: &str) -> Self {
         Failure {
-            message: format!("the answer is {status}: {}", clip(answer.trim(), 400)),
+            message: format!("the answer is {status}: {}", excerpt(answer)),
             retry: matches!(status, 408 | 429 | 500..),
         }
     }
@@ -129,7 +130,7 @@ impl Integration {
         name: String,
         value: serde_yaml_ng::Value,
         shared: &Shared<'_>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self> {
         let mut keys: fields::Keys = read(value, "")?;
         let mut section =
             |own: &str, global: &str| keys.remove(own).or(shared.global.get(global).cloned());
@@ -145,7 +146,8 @@ impl Integration {
             ),
         };
         read::<HttpOptions>(http.clone(), path)?;
-        let options = HttpOptions::take(&mut http, path, shared.directory)?;
+        let options =
+            HttpOptions::take(&mut http, path, shared.directory).map_err(AlertingError::syntax)?;
         let (tls, client) = (options.tls_config.clone(), Client::new(options));
         let fields = Fields::read(kind, keys, shared)?;
         match kind.transport {
@@ -235,11 +237,26 @@ impl Integration {
         if let Some(authorization) = post.authorization {
             request = request.header(http::header::AUTHORIZATION, authorization);
         }
-        // The URL often is the secret.
-        let answer = request
-            .send()
+        let (client, request) = request.build_split();
+        let request = request.map_err(|error| Failure::passing(describe(&error.without_url())))?;
+
+        // A template may have built the URL, and files may hold the credentials.
+        let mut secrets = self.fields.secrets.clone();
+        if matches!(self.kind.transport, Transport::Json(_)) {
+            secrets.add_url(&post.url);
+        }
+        for value in request
+            .headers()
+            .values()
+            .filter(|value| value.is_sensitive())
+        {
+            secrets.add_header(&String::from_utf8_lossy(value.as_bytes()));
+        }
+
+        let answer = client
+            .execute(request)
             .await
-            .map_err(|error| Failure::passing(describe(&error.without_url())))?;
+            .map_err(|error| Failure::passing(secrets.hide(describe(&error.without_url()))))?;
         let retry_after = answer
             .headers()
             .get(http::header::RETRY_AFTER)
@@ -248,8 +265,13 @@ impl Integration {
         let status = answer.status().as_u16();
         let body = String::from_utf8_lossy(&read_all(answer, 1 << 20).await.unwrap_or_default())
             .into_owned();
-        Ok((status, self.fields.redact(body)))
+        Ok((status, secrets.hide(body)))
     }
+}
+
+/// Returns the start of a provider's answer, as one line for a log or an alert.
+fn excerpt(answer: &str) -> String {
+    printable(&clip(answer.trim(), 400)).replace('\n', " ")
 }
 
 /// Returns a rendered key as text.

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use super::fields::Fields;
 use super::{Failure, Integration, Kind, Pace, Post, Receipt, Transport, text};
 use crate::Notification;
+use crate::error::{AlertingError, Result};
 use crate::message::{Markup, backslashed, length};
 
 pub(super) const KIND: Kind = Kind {
@@ -33,26 +34,31 @@ pub struct Posted {
     pub evidence: u64,
 }
 
-pub(super) fn check(fields: &Fields) -> Result<(), String> {
+pub(super) fn check(fields: &Fields) -> Result<()> {
     let (token, chat) = (fields.text("bot_token"), fields.text("chat_id"));
     if !token
         .chars()
         .all(|c| c.is_ascii_alphanumeric() || ":_-".contains(c))
     {
-        return Err(
-            "`bot_token` has other characters than a token: give only the token from @BotFather"
-                .into(),
-        );
+        return Err(AlertingError::key(
+            "bot_token",
+            "has other characters than a token",
+            "give only the token from @BotFather",
+        ));
     }
     if chat.parse::<i64>().is_err() && !chat.starts_with('@') {
-        return Err(format!(
-            "`chat_id` is {chat:?}: give the chat's number, such as -1001234567890, or @channel"
+        return Err(AlertingError::key(
+            "chat_id",
+            format!("is {chat:?}"),
+            "give the chat's number, such as -1001234567890, or @channel",
         ));
     }
     match fields.text("parse_mode") {
         "" | "HTML" | "Markdown" | "MarkdownV2" => Ok(()),
-        other => Err(format!(
-            "`parse_mode` is {other:?}: write HTML, MarkdownV2, Markdown or ''"
+        other => Err(AlertingError::key(
+            "parse_mode",
+            format!("is {other:?}"),
+            "write HTML, MarkdownV2, Markdown or ''",
         )),
     }
 }
@@ -233,7 +239,7 @@ fn from_template(
         "HTML" => Markup::HTML.escape,
         "MarkdownV2" => |text| backslashed(text, "\\_*[]()~`>#+-=|{}.!"),
         "Markdown" => |text| backslashed(text, "_*`["),
-        _ => str::to_owned,
+        _ => Markup::PLAIN.escape,
     };
     let built_in = escape(&notification.message(Markup::PLAIN, BUDGET));
     let mut count = if template.is_empty() {

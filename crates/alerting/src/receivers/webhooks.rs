@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::{Failure, Kind, Post, Transport, is_on, text};
+use super::{Failure, Kind, Post, Transport, excerpt, is_on, text};
 use crate::message::Markup;
 use crate::{Notification, clip};
 
@@ -106,7 +106,7 @@ pub(super) const OPSGENIE: Kind = Kind {
         note: '', priority: '', entity: '', actions: '' }"#,
     required: &["api_key"],
     global: "opsgenie_",
-    formatted: (&[], Markup::PLAIN),
+    formatted: (&["description"], Markup::ENTITIES),
     transport: Transport::Json(opsgenie),
 };
 
@@ -212,7 +212,7 @@ fn discord(keys: Value, notification: &Notification) -> Post {
 pub(super) fn accepted((status, answer): (u16, String)) -> Result<String, Failure> {
     let refused = serde_json::from_str::<Value>(&answer).is_ok_and(|answer| answer["ok"] == false);
     match status {
-        200..300 if !refused => Ok(format!("{status} {}", clip(answer.trim(), 400))),
+        200..300 if !refused => Ok(format!("{status} {}", excerpt(&answer))),
         _ => Err(Failure::of_status(status, &answer)),
     }
 }

@@ -70,7 +70,9 @@ pub async fn run(command: RulesCommand) -> Result<()> {
         }
         RulesCommand::Test { files } => {
             for path in files {
-                let failed = unit_test(&path).await.unwrap_or_else(|error| vec![error]);
+                let failed = unit_test(&path)
+                    .await
+                    .unwrap_or_else(|error| vec![error.to_string()]);
                 println!(
                     "{}: {}",
                     path.display(),

@@ -190,7 +190,7 @@ impl Config {
     pub(super) fn check_ruler(&self) -> Result<(), (&'static str, String)> {
         let Ruler { pack, telegram, .. } = &self.ruler;
         Locale::new(self.ruler.language, &self.ruler.time_zone)
-            .map_err(|error| ("ruler.time_zone", error))?;
+            .map_err(|error| ("ruler.time_zone", error.to_string()))?;
         if let Some(mistake) = pack.overrides.iter().find_map(Override::mistake) {
             return Err(("ruler.pack.overrides", mistake));
         }

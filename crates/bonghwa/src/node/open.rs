@@ -128,6 +128,7 @@ impl Joined<'_> {
                 engine: Arc::new(engine),
                 tenants,
                 single,
+                has_callers: self.config.auth.enabled,
             }),
             cache,
         ))

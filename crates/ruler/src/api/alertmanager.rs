@@ -10,7 +10,10 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{Answer, Call, Refusal, Routes, json, silences};
-use crate::store::{self, ALERTS, POSTED, SILENCES};
+use crate::alert_key::AlertKeys;
+use crate::error::{Result, RulerError};
+use crate::room::AlertRoom;
+use crate::store::{self, ALERTS, SILENCES};
 use crate::{MINUTE, now};
 
 pub(super) fn routes() -> Routes {
@@ -166,25 +169,27 @@ async fn post(call: Call, body: Bytes) -> Answer {
     let (mut alerts, mut mistake) = (BTreeMap::new(), None);
     for (at, value) in posted.into_iter().enumerate() {
         match read(value, call.now, timeout) {
-            Ok(alert) => drop(alerts.insert(
-                format!("{tenant}/{POSTED}/{:016x}/", alert.fingerprint()),
-                alert,
-            )),
+            Ok(alert) => drop(alerts.insert(alert.fingerprint(), alert)),
             Err(error) => mistake = mistake.or(Some(format!("alert {at}: {error}"))),
         }
     }
-    let (mut records, mut room) = (Vec::new(), store::room_for_alerts(&call.catalog, tenant));
-    for (prefix, alert) in alerts {
+    let mut alerts = Vec::from_iter(alerts);
+    alerts.sort_by_key(|(_, alert)| alert.rank());
+
+    let mut records = Vec::new();
+    let mut room = AlertRoom::new(&call.catalog, tenant);
+    for (fingerprint, alert) in alerts {
+        let keys = AlertKeys::posted(tenant, fingerprint);
         let open: Vec<_> = ALERTS
-            .under(&call.catalog, &prefix)
+            .under(&call.catalog, keys.prefix())
             .filter(|(_, open)| open.is_firing(call.now))
             .collect();
         if open.is_empty() && alert.is_firing(call.now) {
-            let record = ALERTS.put(&format!("{prefix}{}", alert.id), &alert);
-            room = room.saturating_sub(record.key.len() + record.value.len());
-            match room {
-                0 => mistake = Some("there is no room for more alerts: send fewer".into()),
-                _ => records.push(record),
+            let record = ALERTS.put(&keys.with_id(&alert.id), &alert);
+            if room.admit(&alert, &record) {
+                records.push(record);
+            } else {
+                mistake = Some("there is no room for more alerts: send fewer".into());
             }
         }
         for (
@@ -208,20 +213,26 @@ async fn post(call: Call, body: Bytes) -> Answer {
             ));
         }
     }
-    call.write(records).await?;
+    call.write([room.displaced, records].concat()).await?;
     mistake.map_or(Ok(Default::default()), |mistake| Err(mistake.into()))
 }
 
-fn read(value: Value, now: i64, timeout: i64) -> Result<Alert, String> {
-    let mut posted: Postable = serde_json::from_value(value).map_err(|error| error.to_string())?;
+fn read(value: Value, now: i64, timeout: i64) -> Result<Alert> {
+    let mut posted: Postable = serde_json::from_value(value).map_err(RulerError::syntax)?;
     posted.labels.retain(|_, value| !value.is_empty());
     if posted.labels.is_empty() {
-        return Err("labels is empty: give it at least alertname".into());
+        return Err(RulerError::invalid(
+            "labels is empty",
+            "give it at least alertname",
+        ));
     }
     let end = parse_time("endsAt", &posted.ends_at)?.unwrap_or(now + timeout);
     let start = parse_time("startsAt", &posted.starts_at)?.unwrap_or(now.min(end));
     if end < start {
-        return Err("endsAt is before startsAt: correct one of them".into());
+        return Err(RulerError::invalid(
+            "endsAt is before startsAt",
+            "correct one of them",
+        ));
     }
     let (annotations, generator_url) =
         (posted.annotations.unwrap_or_default(), posted.generator_url);

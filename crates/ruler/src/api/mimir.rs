@@ -13,6 +13,7 @@ use http::{StatusCode, header};
 use serde::{Deserialize, Serialize};
 
 use super::{Answer, Call, Refusal, Routes, not_found};
+use crate::room;
 use crate::rules::{GroupSpec, Provenance, PublishedGroup};
 use crate::store::{CONFIGS, GROUPS, TenantConfig};
 
@@ -103,8 +104,10 @@ async fn set_group(call: Call, Path(namespace): Path<String>, body: Bytes) -> An
         provenance: call.provenance,
         spec,
     };
-    call.write(vec![GROUPS.put(&group.key(call.tenant()?), &group)])
-        .await?;
+    let key = group.key(call.tenant()?);
+    let record = GROUPS.put(&key, &group);
+    room::for_group(&call.catalog, &key, &record)?;
+    call.write(vec![record]).await?;
     accepted()
 }
 

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::FromRequestParts;
 use axum::response::{IntoResponse, Response};
-use bonghwa_alerting::Site;
+use bonghwa_alerting::{AlertingError, Site};
 use bonghwa_cluster::Catalog;
 use bonghwa_model::{TenantId, TenantSet};
 use bonghwa_protocol::v1;
@@ -20,7 +20,7 @@ use http::request::Parts;
 
 use crate::ruler::WORK;
 use crate::rules::Provenance;
-use crate::{Data, Store, pages};
+use crate::{Data, RulerError, Store, pages};
 
 /// The state that the API handlers and the pages share.
 pub struct Api {
@@ -68,6 +68,22 @@ pub(crate) struct Refusal(pub StatusCode, pub String);
 impl From<String> for Refusal {
     fn from(message: String) -> Self {
         Refusal(StatusCode::BAD_REQUEST, message)
+    }
+}
+
+impl From<AlertingError> for Refusal {
+    fn from(error: AlertingError) -> Self {
+        error.to_string().into()
+    }
+}
+
+impl From<RulerError> for Refusal {
+    fn from(error: RulerError) -> Self {
+        let status = match error {
+            RulerError::Meta(_) => StatusCode::SERVICE_UNAVAILABLE,
+            _ => StatusCode::BAD_REQUEST,
+        };
+        Refusal(status, error.to_string())
     }
 }
 
@@ -161,15 +177,10 @@ impl Call {
     }
 
     async fn write(&self, records: Vec<v1::Record>) -> Result<(), Refusal> {
-        let written = match self.catalog.nodes().any(|node| node.has_role(WORK.role)) {
-            true => self
-                .api
-                .store
-                .write("", records)
-                .await
-                .map_err(|error| error.to_string()),
-            false => Err("the cluster has no ruler: start a node with --target ruler".into()),
-        };
-        written.map_err(|error| Refusal(StatusCode::SERVICE_UNAVAILABLE, error))
+        if !self.catalog.nodes().any(|node| node.has_role(WORK.role)) {
+            let message = "the cluster has no ruler: start a node with --target ruler";
+            return Err(Refusal(StatusCode::SERVICE_UNAVAILABLE, message.into()));
+        }
+        Ok(self.api.store.write("", records).await?)
     }
 }

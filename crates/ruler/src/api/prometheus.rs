@@ -6,8 +6,9 @@ use bonghwa_promconfig::Span;
 use serde_json::{Value, json};
 
 use super::{Answer, Call, Routes};
+use crate::alert_key::{AlertKey, AlertKeys, RaisedBy};
 use crate::rules::{Provenance, PublishedGroup, RuleSpec};
-use crate::store::{self, GROUPS, POSTED, STATUS, group_of};
+use crate::store::{self, GROUPS, STATUS};
 
 pub(super) fn routes() -> Routes {
     Routes::new()
@@ -77,9 +78,11 @@ fn active(call: &Call, prefix: &str) -> Vec<Value> {
         })
     };
     let all = store::alerts(&call.catalog, prefix).into_iter();
-    all.filter(|(key, alert)| alert.ends_at.is_none() && !group_of(key).ends_with(POSTED))
-        .map(shown)
-        .collect()
+    all.filter(|(key, alert)| {
+        alert.ends_at.is_none() && AlertKey::source_of(key) != Some(RaisedBy::Client)
+    })
+    .map(shown)
+    .collect()
 }
 
 async fn rules(call: Call) -> Answer {
@@ -104,7 +107,10 @@ fn group(
     let mut rules = Vec::new();
     for (at, (id, rule)) in spec.rule_ids().into_iter().zip(&spec.rules).enumerate() {
         let (kind, mut shown) = match rule.record.is_empty() {
-            true => ("alert", alerting(call, rule, &format!("{key}/{id}/"))),
+            true => (
+                "alert",
+                alerting(call, rule, AlertKeys::of_rule(key, &id).prefix()),
+            ),
             false => ("record", json!({ "type": "recording" })),
         };
         let (health, seconds, error) = match status.rules.get(at) {

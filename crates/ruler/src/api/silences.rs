@@ -8,6 +8,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{Answer, Call, Refusal, json, not_found};
+use crate::room;
 use crate::store::SILENCES;
 
 #[derive(Default, Deserialize)]
@@ -105,10 +106,9 @@ pub(crate) async fn save(
     if silence.id.is_empty() {
         silence.id = uuid(&random_id());
     }
-    call.write(vec![
-        SILENCES.put(&format!("{tenant}/{}", silence.id), &silence),
-    ])
-    .await?;
+    let record = SILENCES.put(&format!("{tenant}/{}", silence.id), &silence);
+    call.write(room::for_silence(&call.catalog, tenant, record, call.now)?)
+        .await?;
     Ok(silence.id)
 }
 

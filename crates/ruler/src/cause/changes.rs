@@ -6,7 +6,7 @@ use super::{Case, FLAG_KEY, FLAG_RESULTS, Symptom};
 use crate::data::literal;
 use crate::error::Result;
 use crate::rows::Row;
-use crate::{DAY, HOUR, MINUTE};
+use crate::{DAY, HOUR, MINUTE, TimeRange};
 
 /// A change is reported only if it happened within this time before the problem.
 const RECENT: i64 = 30 * MINUTE;
@@ -28,7 +28,9 @@ impl Case<'_> {
     /// what they are a version of, oldest first.
     pub(super) async fn versions(&self) -> Result<Vec<Version>> {
         let select = |of: &str, version: &str, (table, time): (&str, &str)| {
-            let rows = self.service.during(time, (self.began - DAY, self.now));
+            let rows = self
+                .service
+                .during(time, TimeRange::new(self.began - DAY, self.now));
             format!(
                 "SELECT {of} AS what, {version} AS version, {time} AS seen FROM {table} WHERE {rows} AND {version} <> ''"
             )
@@ -97,7 +99,7 @@ impl Case<'_> {
             ),
             Symptom::Latency => ("approx_percentile_cont(duration_ns, 0.95)", 2.0),
         };
-        let before = self.entry_spans((new.first - 6 * HOUR, new.first));
+        let before = self.entry_spans(TimeRange::before(new.first, 6 * HOUR));
         let during = self.entry_spans(self.problem());
         let query = format!(
             "SELECT true AS is_before, CAST({measure} AS DOUBLE) AS badness FROM spans WHERE {before} \
@@ -125,7 +127,7 @@ impl Case<'_> {
         }
         let spans = self
             .service
-            .during("start_time", (self.hour_before().0, self.problem().1));
+            .during("start_time", self.problem().starting_earlier(HOUR));
         let late = self.service.during("start_time", self.problem());
         let entry = &self.entry;
         let query = format!(

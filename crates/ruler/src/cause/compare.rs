@@ -207,7 +207,18 @@ fn preference(key: &str) -> u8 {
     let has = |words: &[&str]| key.split(['.', '_']).any(|word| words.contains(&word));
     let kinds: [(&[&str], u8); 6] = [
         (
-            &["instance", "process", "container", "uid", "url", "network"],
+            &[
+                "instance",
+                "process",
+                "container",
+                "uid",
+                "url",
+                "network",
+                "net",
+                "port",
+                "address",
+                "pid",
+            ],
             6,
         ),
         (&["version"], 0),
@@ -363,8 +374,8 @@ mod tests {
             ),
             (
                 &[
-                    ("pod=pay-3 host=3 instance=3", 40, 240),
-                    ("pod=x host=x instance=x", 0, 760),
+                    ("pod=pay-3 host=3 instance=3 server.port=3", 40, 240),
+                    ("pod=x host=x instance=x server.port=x", 0, 760),
                 ],
                 &[],
                 "pod=pay-3 100 24",

@@ -6,10 +6,10 @@ use bonghwa_alerting::{Alert, annotation};
 
 use super::changes::Version;
 use super::{Case, FindGroup};
-use crate::MINUTE;
 use crate::error::Result;
 use crate::errors::{Duplicates, ErrorGroup, GROUP_LABEL, Occurrence, Sample, read_period};
 use crate::watch::describe;
+use crate::{HOUR, MINUTE, TimeRange};
 
 /// The number of a service's errors that are read from each signal for one period.
 const MAX_READ: usize = 50_000;
@@ -69,7 +69,7 @@ impl Case<'_> {
                 newest = Some(error);
             }
         };
-        let period = (alert.active_at - 5 * MINUTE, self.now + MINUTE);
+        let period = TimeRange::new(alert.active_at - 5 * MINUTE, self.now + MINUTE);
         read_period(self.reader, &self.service, period, MAX_READ, &mut note).await?;
         let Some(newest) = newest else {
             return Ok(false);
@@ -99,12 +99,12 @@ impl Case<'_> {
     }
 
     /// Returns the time of the problem, for a sender whose clock may be ahead.
-    fn with_clock_skew(&self) -> (i64, i64) {
-        let (from, to) = self.problem();
-        (from, to + MINUTE)
+    fn with_clock_skew(&self) -> TimeRange {
+        let TimeRange { from, to } = self.problem();
+        TimeRange::new(from, to + MINUTE)
     }
 
-    pub(super) async fn occurrences(&self, period: (i64, i64)) -> Result<Occurrences> {
+    pub(super) async fn occurrences(&self, period: TimeRange) -> Result<Occurrences> {
         let mut found = Occurrences::default();
         let mut duplicates = Duplicates::default();
         let mut note = |mut error: Occurrence| {
@@ -127,9 +127,7 @@ impl Case<'_> {
 
     /// Returns whether the error is new with a version, or clearly more frequent than ever before.
     pub(super) async fn is_error_new_or_worse(&self, new: &Version) -> Result<bool> {
-        let before = self
-            .occurrences((new.first - crate::HOUR, new.first))
-            .await?;
+        let before = self.occurrences(TimeRange::before(new.first, HOUR)).await?;
         let group = &self.errors.group;
         if before.times.is_empty() && group.first_seen >= new.first {
             return Ok(true);

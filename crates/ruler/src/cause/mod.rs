@@ -17,7 +17,7 @@ use crate::data::{Reader, literal};
 use crate::error::Result;
 use crate::errors::{ErrorGroup, OVERFLOW};
 use crate::service::ServiceRows;
-use crate::{HOUR, MINUTE};
+use crate::{HOUR, MINUTE, TimeRange};
 use changes::Version;
 use compare::Claim;
 use errors::Errors;
@@ -164,7 +164,7 @@ impl<'a> Case<'a> {
     }
 
     /// Returns the SQL condition for the alert's requests in a period.
-    fn entry_spans(&self, period: (i64, i64)) -> String {
+    fn entry_spans(&self, period: TimeRange) -> String {
         format!(
             "{} AND {}",
             self.service.during("start_time", period),
@@ -173,15 +173,15 @@ impl<'a> Case<'a> {
     }
 
     /// Returns the time range to investigate, which is at most the first hour of the problem.
-    fn problem(&self) -> (i64, i64) {
-        (
+    fn problem(&self) -> TimeRange {
+        TimeRange::new(
             self.began,
             self.now.clamp(self.began + 1, self.began + HOUR),
         )
     }
 
-    fn hour_before(&self) -> (i64, i64) {
-        (self.began - HOUR, self.began)
+    fn hour_before(&self) -> TimeRange {
+        TimeRange::before(self.began, HOUR)
     }
 
     fn sentence(&self, claim: &Claim, versions: &[Version]) -> String {

@@ -11,6 +11,7 @@ use super::compare::{MIN_FAILURES, MIN_OTHERS_IF_QUOTED, Period, Request};
 use super::errors::Occurrences;
 use super::values::split_url;
 use super::{Case, FLAG_KEY, FLAG_RESULTS, Symptom};
+use crate::TimeRange;
 use crate::data::{literal, scalars};
 use crate::error::Result;
 use crate::errors::error_line;
@@ -112,7 +113,7 @@ impl Case<'_> {
         errors: &Occurrences,
         failed: Vec<Sampled>,
         operation: Option<&str>,
-        time: (i64, i64),
+        time: TimeRange,
     ) -> Result<Period> {
         let (mut failing, population): (Vec<Request>, _) = match operation {
             Some(name) => {
@@ -142,11 +143,7 @@ impl Case<'_> {
 
     /// Returns the request in which each error happened. A trace may enter the service more than
     /// once, and its other requests have not failed.
-    async fn failed_requests(
-        &self,
-        errors: &Occurrences,
-        (from, to): (i64, i64),
-    ) -> Result<Vec<Sampled>> {
+    async fn failed_requests(&self, errors: &Occurrences, time: TimeRange) -> Result<Vec<Sampled>> {
         let traced = errors
             .kept
             .iter()
@@ -157,7 +154,7 @@ impl Case<'_> {
             return Ok(Vec::new());
         }
         let traces = Vec::from_iter(span_of.keys().map(|id| literal(id))).join(", ");
-        let spans = self.entry_spans((from - LONGEST_REQUEST, to));
+        let spans = self.entry_spans(time.starting_earlier(LONGEST_REQUEST));
         let mut spans = self
             .read(&format!("{spans} AND trace_id IN ({traces})"), true, 1.0)
             .await?;
@@ -193,7 +190,7 @@ impl Case<'_> {
     async fn sample(
         &self,
         population: &Population,
-        period: (i64, i64),
+        period: TimeRange,
         without: &HashSet<String>,
     ) -> Result<(Vec<Request>, f64)> {
         let (table, time, rows) = match population {
@@ -229,7 +226,7 @@ impl Case<'_> {
                 || !without.contains(&row.trace_id) && seen.insert(row.trace_id.clone())
         });
         let requests = sampled.into_iter().map(|row| row.request);
-        Ok((requests.collect(), (period.1 - oldest) as f64))
+        Ok((requests.collect(), (period.to - oldest) as f64))
     }
 
     /// Reads the spans or log records that meet a condition. They are this share of all rows.

@@ -1,21 +1,10 @@
 //! Looks inside a request's URL. Its query parameters and the ids in its path become attributes.
 
-use bonghwa_alerting::Labels;
+use bonghwa_alerting::{Labels, is_secret_name};
 
 /// The first character of a parameter's key. It keeps parameters apart from real attributes.
 pub(super) const PARAMETER: char = '?';
 const MAX_PARAMETERS: usize = 30;
-/// Parameters with one of these in their name must not end up in a chat.
-const SECRETS: [&str; 8] = [
-    "token",
-    "secret",
-    "pass",
-    "auth",
-    "session",
-    "signature",
-    "credential",
-    "key",
-];
 
 /// Replaces the URL attributes of a span by their parts.
 pub(super) fn split_url(attributes: &mut Labels) {
@@ -38,10 +27,8 @@ pub(super) fn split_url(attributes: &mut Labels) {
     }
 
     for (name, value) in parameters.into_iter().take(MAX_PARAMETERS) {
-        if !SECRETS
-            .iter()
-            .any(|secret| name.to_lowercase().contains(secret))
-        {
+        // A cause ends up in a chat.
+        if !is_secret_name(&name) {
             attributes.insert(format!("{PARAMETER}{name}"), value);
         }
     }

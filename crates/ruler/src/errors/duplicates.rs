@@ -129,6 +129,13 @@ impl Failure {
 }
 
 #[cfg(test)]
+impl Duplicates {
+    pub fn requests(&self) -> usize {
+        self.recent.len() + self.older.len()
+    }
+}
+
+#[cfg(test)]
 mod tests {
     use super::*;
 

@@ -173,6 +173,26 @@ impl Sample {
         }
     }
 
+    /// Removes everything but the time.
+    pub fn erase(&mut self) {
+        *self = Sample {
+            time: self.time,
+            ..Sample::default()
+        };
+    }
+
+    pub fn is_erased(&self) -> bool {
+        [
+            &self.line,
+            &self.kind,
+            &self.message,
+            &self.frame,
+            &self.trace_id,
+        ]
+        .iter()
+        .all(|text| text.is_empty())
+    }
+
     /// Returns the exception's type and message, or an empty text.
     pub fn exception(&self) -> String {
         match (&*self.kind, &*self.message) {
@@ -272,6 +292,9 @@ impl ErrorGroup {
         self.rate.advance(pass, is_surging);
 
         if let Some(fresh) = self.fresh.take() {
+            if self.sample.is_erased() {
+                self.sample = fresh.sample.clone();
+            }
             if pass.known_before.is_some_and(|before| fresh.first < before) {
                 self.learn(&fresh, pass);
             } else {
@@ -492,5 +515,19 @@ mod tests {
             [0, 120, 240, 363, 364].map(|at| &alerts[at..=at]),
             ["N", "B", ".", ".", "B"]
         );
+    }
+
+    #[test]
+    fn an_incident_does_not_end_while_errors_may_be_out_of_reach() {
+        let (_, mut group) = play("x");
+        for is_partial in [true, false] {
+            group.advance(Pass {
+                now: DAY + HOUR,
+                window: 5 * MINUTE,
+                known_before: None,
+                is_partial,
+            });
+            assert_eq!(group.firing().is_some(), is_partial);
+        }
     }
 }

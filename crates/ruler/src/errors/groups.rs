@@ -106,6 +106,15 @@ impl Groups {
         self.duplicates.check(error);
     }
 
+    /// Removes the texts of a group's sample. Its next error replaces them.
+    pub fn erase_sample(&mut self, id: &str) {
+        if let Some(group) = self.by_id.get_mut(id) {
+            group.sample.erase();
+            self.changed.insert(id.to_owned());
+            self.is_urgent = true;
+        }
+    }
+
     /// Returns whether errors of this service may have been counted in an overflow group.
     pub fn overflows(&self, service: &Service) -> bool {
         let owners = [service, &Service::default()];
@@ -359,5 +368,53 @@ mod tests {
         flood(&mut groups, 1, 300);
         groups.advance_with(&HashMap::new(), |_| pass(DAY + 2 * HOUR));
         assert!(Vec::from_iter(groups.iter().map(|group| group.is_overflow)) == [true]);
+    }
+
+    /// Plays seconds in which each error has its own type and trace. The ids in the types have
+    /// letters, which no pattern masks.
+    fn flood_of_types(seconds: i64, per_second: usize) {
+        let tenant = TenantId::default_tenant();
+        let mut groups = empty();
+        let mut stored = Catalog::default();
+        let mut alerted = BTreeSet::new();
+        let mut number = 0;
+        for now in (0..seconds).map(|second| DAY + second * 1000) {
+            for _ in 0..per_second {
+                number += 1;
+                let stack = format!("a.Failure_{}: no\n\tat a.B.c(B.java:1)", word(number));
+                let mut error = Occurrence::line("flood", &stack, now);
+                error.trace_id = number.to_string();
+                groups.count(&error, pass(now));
+            }
+            groups.advance_with(&HashMap::new(), |_| pass(now));
+            let firing = groups.iter().filter(|group| group.firing().is_some());
+            alerted.extend(firing.map(|group| group.id.clone()));
+            stored = crate::store::with_records(&stored, groups.take_records(&tenant));
+        }
+
+        let own = MAX_PER_SERVICE + RESERVED_FOR_STACKS;
+        assert_eq!((groups.iter().count(), alerted.len()), (own + 1, own + 1));
+        assert!(stored.records().bytes() < 300_000);
+        assert!(groups.duplicates.requests() <= 10_000);
+        let overflow = groups.iter().find(|group| group.is_overflow).unwrap();
+        assert_eq!(overflow.count as usize, number - own);
+        assert!(overflow.firing().is_some());
+
+        let now = DAY + seconds * 1000;
+        let other = Occurrence::line("calm", "no disk", now);
+        groups.count(&other, pass(now));
+        groups.advance_with(&HashMap::new(), |_| pass(now));
+        assert!(groups.get(&other.id).unwrap().firing().is_some());
+    }
+
+    #[test]
+    fn ids_in_every_type_stay_within_the_limits() {
+        flood_of_types(10, 1_100);
+    }
+
+    #[test]
+    #[ignore = "tier slow"]
+    fn a_million_different_errors_in_an_hour_stay_within_the_limits() {
+        flood_of_types(3_600, 278);
     }
 }

@@ -14,6 +14,7 @@ use crate::error::Result;
 use crate::rows::Row;
 use crate::service::{Service, ServiceRows};
 use crate::store::hashed;
+use crate::{MINUTE, TimeRange};
 
 /// The two kinds of error lines. They are separate conditions, because storage can skip rows by a
 /// comparison, and not by `OR`.
@@ -22,6 +23,9 @@ const ERROR_LINES: [&str; 2] = [
     "severity_number = 0 AND severity_text IS NOT NULL AND severity_text ~* \
      '^((error|fatal)[2-4]?|err|severe|dpanic|ftl|critical|crit|panic|emerg)$'",
 ];
+
+/// A span that took longer is not found by the time of its error.
+pub(super) const LONGEST_SPAN: i64 = 15 * MINUTE;
 
 /// Returns the SQL condition that selects error lines.
 pub(crate) fn error_line() -> String {
@@ -38,6 +42,8 @@ pub(crate) struct Occurrence {
     pub trace_id: String,
     pub span_id: String,
     pub is_span: bool,
+    /// Whether an OpenTelemetry SDK says that it could not send its data.
+    pub is_export_failure: bool,
     pub signature: Signature,
     pub stack: String,
     /// The attributes of the log record or the event, without the stack.
@@ -48,26 +54,29 @@ pub(crate) struct Occurrence {
 type Each<'a> = &'a mut (dyn FnMut(Occurrence) + Send);
 
 /// Reads the errors of a service in a period, at most `limit` from each signal. Lines come first.
+/// Returns whether some rows could not be reached.
 pub(crate) async fn read_period(
     reader: &Reader,
     service: &ServiceRows,
-    period: (i64, i64),
+    period: TimeRange,
     limit: usize,
     each: Each<'_>,
-) -> Result<()> {
+) -> Result<bool> {
+    let mut is_partial = false;
     for (signal, time) in [(Signal::Logs, "time"), (Signal::Traces, "end_time")] {
         let mut condition = service.during(time, period);
         if signal == Signal::Traces {
             // Blocks are pruned by the start of spans.
-            let starts = (period.0 - 15 * crate::MINUTE, period.1);
+            let starts = period.starting_earlier(LONGEST_SPAN);
             condition += &format!(" AND {}", service.during("start_time", starts));
         }
-        read_signal(reader, signal, None, &condition, Some(limit), each).await?;
+        is_partial |= read_signal(reader, signal, None, &condition, Some(limit), each).await?;
     }
-    Ok(())
+    Ok(is_partial)
 }
 
-/// Reads the errors among the logs or spans that meet a SQL condition.
+/// Reads the errors among the logs or spans that meet a SQL condition. Returns whether some rows
+/// could not be reached.
 pub(crate) async fn read_signal(
     reader: &Reader,
     signal: Signal,
@@ -75,12 +84,13 @@ pub(crate) async fn read_signal(
     condition: &str,
     limit: Option<usize>,
     each: Each<'_>,
-) -> Result<()> {
+) -> Result<bool> {
     let common = "service_name, resource, trace_id, span_id";
     let mut query = if signal == Signal::Logs {
         let select = |lines| {
             format!(
-                "SELECT {common}, time, body, attributes FROM logs WHERE {lines} AND {condition}"
+                "SELECT {common}, time, body, attributes, scope_name FROM logs \
+                 WHERE {lines} AND {condition}"
             )
         };
         ERROR_LINES.map(select).join(" UNION ALL ")
@@ -119,7 +129,7 @@ pub(crate) async fn read_signal(
         }
         Ok(())
     };
-    reader.each_row(&query, over, &mut read).await.map(drop)
+    reader.each_row(&query, over, &mut read).await
 }
 
 impl Occurrence {
@@ -155,6 +165,8 @@ impl Occurrence {
             trace_id: row.text("trace_id")?.to_owned(),
             span_id: row.text("span_id")?.to_owned(),
             is_span,
+            is_export_failure: !is_span
+                && row.text("scope_name")?.contains("opentelemetry.exporter"),
             stack: if stack.is_empty() && signature.has_stack {
                 line.to_owned()
             } else {
@@ -231,6 +243,7 @@ impl Occurrence {
             trace_id: String::new(),
             span_id: String::new(),
             is_span: false,
+            is_export_failure: false,
             signature,
             stack: String::new(),
             attributes: Labels::new(),

@@ -10,6 +10,7 @@ use bonghwa_cluster::seam;
 use super::plan::{Delivery, Planner};
 use super::{Complaints, LEASE, Leader, SECOND};
 use crate::error::Result;
+use crate::errors::OVERFLOW;
 use crate::store::{LOGS, PACES, tenant_of};
 use crate::{metrics, now};
 
@@ -215,6 +216,10 @@ async fn send(leader: &Leader, groups: &mut [Delivery], pace: &mut Pace) -> bool
             .group_labels
             .retain(|name, value| other.group_labels.get(name) == Some(value));
     }
+    // A long message is cut, and must still say that further errors have no message.
+    notification
+        .alerts
+        .sort_by_key(|alert| !alert.labels.contains_key(OVERFLOW));
     // A message that combines several alert groups is never edited, because no single group owns
     // it.
     let is_shared = groups.len() > 1;

@@ -2,15 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bonghwa_alerting::{Labels, annotation};
+use bonghwa_alerting::{Labels, Site, annotation};
 use bonghwa_cluster::Catalog;
 use bonghwa_model::TenantId;
 use bonghwa_protocol::v1::{self, NodeState};
 
 use super::Leader;
 use crate::active::{Active, Timing};
+use crate::alert_key::{AlertKey, AlertKeys, RaisedBy};
 use crate::rules::link_runbook;
-use crate::store::{ALERTS, ERROR_GROUPS, GROUPS, HEALTH, SILENCES, STATUS, put_alert, tenant_of};
+use crate::store::{ALERTS, ERROR_GROUPS, GROUPS, SILENCES, STATUS, put_alert, tenant_of};
 use crate::{MINUTE, now};
 
 pub(super) const ALERT: &str = "BonghwaUnhealthy";
@@ -20,23 +21,36 @@ const TROUBLE_LASTS: i64 = 15 * MINUTE;
 /// A problem's tenant, its source, and a message.
 pub(super) type Problem = (TenantId, String, String);
 
+/// The problems that are not looked up in the catalog each time.
+#[derive(Default)]
+pub(super) struct Known {
+    /// The invalid files, each with its first mistake.
+    pub files: BTreeMap<String, String>,
+    pub troubles: Vec<Problem>,
+    pub undecodable: Vec<Problem>,
+}
+
+/// Returns the recent failures of external calls.
+pub(super) fn troubles(leader: &Leader) -> Vec<Problem> {
+    let mut troubles = leader.troubles.lock();
+    troubles.retain(|_, (_, time)| now() - *time < TROUBLE_LASTS);
+    troubles
+        .iter()
+        .map(|((tenant, name), (text, _))| (tenant.clone(), name.clone(), text.clone()))
+        .collect()
+}
+
 /// Returns the writes that update Bonghwa's own alerts to match its current problems.
-pub(super) fn check(
-    leader: &Leader,
-    catalog: &Catalog,
-    files: BTreeMap<String, String>,
-    undecodable: Vec<Problem>,
-) -> Vec<v1::Record> {
-    let (site, now) = (&leader.shared.options.site, now());
+pub(super) fn check(site: &Site, catalog: &Catalog, known: Known) -> Vec<v1::Record> {
+    let Known {
+        files,
+        troubles,
+        undecodable,
+    } = known;
+    let now = now();
     let files = files
         .into_iter()
         .map(|(file, problem)| (TenantId::default_tenant(), file, problem))
-        .collect();
-    let mut troubles = leader.troubles.lock();
-    troubles.retain(|_, (_, time)| now - *time < TROUBLE_LASTS);
-    let troubles = troubles
-        .iter()
-        .map(|((tenant, name), (text, _))| (tenant.clone(), name.clone(), text.clone()))
         .collect();
     // Some problems must last a while before they fire, so that a half-saved file or a restart
     // raises no alert.
@@ -91,7 +105,7 @@ pub(super) fn check(
     let alarmed = ALERTS
         .raw(catalog, "")
         .map(|(key, _)| key)
-        .filter(|key| key.split('/').nth(1) == Some(HEALTH));
+        .filter(|key| AlertKey::source_of(key) == Some(RaisedBy::Health));
     let alarmed: Vec<TenantId> = alarmed.map(tenant_of).collect();
     let mut records = Vec::new();
     for (kind, title, severity, hold, problems) in kinds {
@@ -117,14 +131,14 @@ pub(super) fn check(
         for tenant in
             BTreeSet::from_iter(problems.iter().map(|(tenant, ..)| tenant).chain(&alarmed))
         {
-            let prefix = format!("{tenant}/{HEALTH}/{kind}/");
+            let keys = AlertKeys::health(tenant, kind);
             let found = problems
                 .iter()
                 .filter(|(of, ..)| of == tenant)
                 .map(alert)
                 .collect();
             let mut active =
-                Active::restore(ALERTS.under(catalog, &prefix).map(|(_, alert)| alert));
+                Active::restore(ALERTS.under(catalog, keys.prefix()).map(|(_, alert)| alert));
             let changed = active.update(
                 found,
                 false,
@@ -137,7 +151,7 @@ pub(super) fn check(
             records.extend(
                 changed
                     .iter()
-                    .map(|alert| put_alert(&format!("{prefix}{}", alert.id), alert)),
+                    .map(|alert| put_alert(&keys.with_id(&alert.id), alert)),
             );
         }
     }
@@ -212,4 +226,39 @@ fn damaged_blocks(catalog: &Catalog) -> Vec<Problem> {
         .damaged_blocks()
         .map(|(path, what)| (TenantId::default_tenant(), path.into(), what.into()))
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    use crate::store::{self, with_records};
+
+    #[test]
+    fn an_alert_that_does_not_decode_raises_an_alert_until_it_is_gone() {
+        let key = "bank/group/rule/7";
+        let damaged = v1::Record {
+            value: r#"{"active_at":"noon"}"#.into(),
+            ..ALERTS.remove(key)
+        };
+        let checked = |catalog: Catalog| {
+            let known = Known {
+                undecodable: undecodable_records(&catalog),
+                ..Known::default()
+            };
+            with_records(&catalog, check(&Site::default(), &catalog, known))
+        };
+
+        let catalog = checked(with_records(&Catalog::default(), vec![damaged]));
+        let [(_, alert)] = &store::alerts(&catalog, "bank/")[..] else {
+            panic!("the tenant has not exactly one alert");
+        };
+        assert!(alert.is_firing(now()));
+        assert_eq!(alert.label("alertname"), ALERT);
+        assert_eq!(alert.label("record"), "alert/bank/group/rule/7");
+        assert!(alert.summary().contains("noon"), "{}", alert.summary());
+
+        let catalog = checked(with_records(&catalog, vec![ALERTS.remove(key)]));
+        assert!(store::alerts(&catalog, "bank/")[0].1.ends_at.is_some());
+    }
 }

@@ -97,8 +97,12 @@ impl Leader {
             if round.is_multiple_of(60) {
                 undecodable = health::undecodable_records(&catalog);
             }
-            let mut records =
-                health::check(&self, &catalog, publisher.problems(), undecodable.clone());
+            let known = health::Known {
+                files: publisher.problems(),
+                troubles: health::troubles(&self),
+                undecodable: undecodable.clone(),
+            };
+            let mut records = health::check(&self.shared.options.site, &catalog, known);
             records.extend(sweep::orphans(&catalog));
             if round.is_multiple_of(60) {
                 records.extend(sweep::expired(&catalog));

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bonghwa_alerting::without_secret_parameters;
 use bonghwa_cluster::seam;
 use bonghwa_model::TenantId;
 use bonghwa_timeseries::{Labels, METRIC_NAME, Point, Sample};
@@ -69,6 +70,7 @@ async fn probe(client: &reqwest::Client, url: &str) -> Vec<Sample> {
             }),
         ),
     ];
+    let url = &*without_secret_parameters(url);
     let labels = |name| Labels::new([(METRIC_NAME, name), ("job", "probe"), ("instance", url)]);
     values
         .into_iter()

@@ -20,7 +20,14 @@ use crate::{RuleFile, now, rule_files};
 const REWRITE: i64 = 10_000;
 
 /// The text of each rule file, by its path in the directory.
-type Texts = BTreeMap<String, Result<String, String>>;
+type Texts = BTreeMap<String, Content>;
+
+#[derive(PartialEq)]
+enum Content {
+    Text(String),
+    /// The reason why the file cannot be read.
+    Unreadable(String),
+}
 
 #[derive(Default)]
 pub(super) struct Publisher {
@@ -81,12 +88,10 @@ impl Publisher {
         {
             leader.write(vec![pack]).await?;
         }
-        let texts = texts
-            .inspect_err(|error| {
-                (self.published, self.rule_problems) =
-                    (None, [("rules".into(), error.clone())].into())
-            })
-            .map_err(RulerError::Rule)?;
+        let texts = texts.inspect_err(|error| {
+            (self.published, self.rule_problems) =
+                (None, [("rules".into(), error.to_string())].into())
+        })?;
         let inputs = (texts.unwrap_or_default(), tenants(leader, &catalog));
         if !self.awaits_rewrite(&inputs.0, now()) && self.published.as_ref() != Some(&inputs) {
             let files = self.parse(leader, &inputs.0);
@@ -107,7 +112,7 @@ impl Publisher {
         let has = |texts: &Texts, name: &str| {
             texts
                 .get(name)
-                .is_some_and(|text| text.as_deref() != Ok(""))
+                .is_some_and(|text| *text != Content::Text(String::new()))
         };
         let vanished = self
             .published
@@ -126,7 +131,7 @@ impl Publisher {
             return;
         };
         let problems = read.as_ref().map_or_else(
-            |error| vec![error.clone()],
+            |error| vec![error.to_string()],
             |config| config.problems.clone(),
         );
         let unsupported = read
@@ -156,7 +161,10 @@ impl Publisher {
         let options = &leader.shared.options;
         let mut files: BTreeMap<_, _> = texts
             .iter()
-            .map(|(name, text)| (name.clone(), RuleFile::parse(text.clone())))
+            .map(|(name, text)| match text {
+                Content::Text(text) => (name.clone(), RuleFile::parse(text)),
+                Content::Unreadable(reason) => (name.clone(), RuleFile::unreadable(reason.clone())),
+            })
             .collect();
         files.extend(
             options
@@ -177,7 +185,7 @@ impl Publisher {
     }
 }
 
-fn read_texts(rules: &Path) -> Result<Texts, String> {
+fn read_texts(rules: &Path) -> Result<Texts> {
     let directory = rules.parent().filter(|_| rules.is_file()).unwrap_or(rules);
     let read = |path: PathBuf| {
         let name = path
@@ -191,9 +199,14 @@ fn read_texts(rules: &Path) -> Result<Texts, String> {
         {
             Some(Err(_)) => (
                 name,
-                Err("its directory has no tenant's name: rename the directory".into()),
+                Content::Unreadable(
+                    "its directory has no tenant's name: rename the directory".into(),
+                ),
             ),
-            _ => (name, file::read(&path)),
+            _ => (
+                name,
+                file::read(&path).map_or_else(Content::Unreadable, Content::Text),
+            ),
         }
     };
     Ok(rule_files(rules)?.into_iter().map(read).collect())
@@ -290,7 +303,7 @@ mod tests {
 
     #[test]
     fn a_file_that_vanishes_counts_only_after_a_while() {
-        let file = |text: &str| Texts::from([("a.yml".into(), Ok(text.into()))]);
+        let file = |text: &str| Texts::from([("a.yml".into(), Content::Text(text.into()))]);
         let mut publisher = Publisher {
             published: Some((file("old"), BTreeSet::new())),
             ..Publisher::default()

@@ -7,11 +7,11 @@ use bonghwa_alerting::Alert;
 use bonghwa_cluster::Catalog;
 use bonghwa_protocol::v1;
 
+use crate::alert_key::{AlertKey, RaisedBy};
 use crate::store::{
-    ALERTS, DECISIONS, ERROR_GROUPS, EVIDENCE, GROUPS, HEALTH, HISTORY, POSTED, SILENCES, STATUS,
-    group_of, put_alert,
+    ALERTS, DECISIONS, ERROR_GROUPS, EVIDENCE, GROUPS, HISTORY, SILENCES, STATUS, put_alert,
 };
-use crate::{DAY, errors, now};
+use crate::{DAY, errors, now, room};
 
 /// How long alerts and silences are kept after they end, in milliseconds.
 const KEPT: i64 = 7 * DAY;
@@ -20,12 +20,11 @@ const HISTORY_BYTES: usize = 2 << 20;
 
 /// Ends the alerts of groups that were removed.
 pub(super) fn orphans(catalog: &Catalog) -> Vec<v1::Record> {
-    let is_gone = |group: &str| {
-        !GROUPS.has(catalog, group) && !group.ends_with(POSTED) && !group.ends_with(HEALTH)
-    };
+    let is_gone = |group: &str| !GROUPS.has(catalog, group);
+    let is_orphan = |key: &str| matches!(AlertKey::source_of(key), Some(RaisedBy::Rule { group, .. }) if is_gone(group));
     let alerts = ALERTS
         .raw(catalog, "")
-        .filter(|(key, _)| is_gone(group_of(key)))
+        .filter(|(key, _)| is_orphan(key))
         .filter_map(|(key, _)| {
             let alert = ALERTS
                 .get(catalog, key)
@@ -69,7 +68,7 @@ pub(super) fn expired(catalog: &Catalog) -> Vec<v1::Record> {
     });
     let ids: HashSet<&str> = ALERTS
         .raw(catalog, "")
-        .filter_map(|(key, _)| key.rsplit('/').next())
+        .filter_map(|(key, _)| Some(AlertKey::parse(key)?.id))
         .collect();
     let evidence = EVIDENCE
         .raw(catalog, "")
@@ -90,6 +89,7 @@ pub(super) fn expired(catalog: &Catalog) -> Vec<v1::Record> {
         .map(|(_, key, _)| HISTORY.remove(key))
         .chain(evidence)
         .chain(silences)
+        .chain(room::excess_silences(catalog, now()))
         .chain(error_groups)
         .collect()
 }

@@ -10,12 +10,13 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::{missing, page, runbook, service_name, state, telemetry};
+use crate::alert_key::{AlertKey, RaisedBy};
 use crate::api::{self, Answer, Call, Refusal, silences};
 use crate::errors::{ErrorGroup, GROUP_LABEL, State};
 use crate::service::Service;
-use crate::store::{self, ALERTS, GROUPS, HISTORY, SILENCES, group_of, hashed, tenant_of};
+use crate::store::{self, ALERTS, GROUPS, HISTORY, SILENCES, hashed, tenant_of};
 use crate::watch::WATCHER;
-use crate::{DAY, HOUR};
+use crate::{DAY, HOUR, TimeRange};
 
 /// The silence durations that the user can choose from, in hours.
 const HOURS: [i64; 3] = [1, 4, 24];
@@ -26,7 +27,7 @@ fn find<'a>(call: &'a Call, id: &str) -> Option<(&'a str, Alert)> {
         .raw(&call.catalog, "")
         .chain(HISTORY.raw(&call.catalog, ""))
         .map(|(key, _)| key);
-    let key = keys.find(|key| key.rsplit('/').next() == Some(id))?;
+    let key = keys.find(|key| AlertKey::parse(key).is_some_and(|key| key.id == id))?;
     store::alerts(&call.catalog, key)
         .pop()
         .or_else(|| Some((key, HISTORY.get(&call.catalog, key)?)))
@@ -34,11 +35,11 @@ fn find<'a>(call: &'a Call, id: &str) -> Option<(&'a str, Alert)> {
 
 /// Returns the expression of the alert's rule, if it is PromQL.
 fn promql(call: &Call, key: &str) -> Option<bonghwa_promql::Query> {
-    let spec = GROUPS.get(&call.catalog, group_of(key))?.spec;
-    let at = spec
-        .rule_ids()
-        .iter()
-        .position(|id| key.split('/').nth(2) == Some(id))?;
+    let RaisedBy::Rule { group, rule } = AlertKey::source_of(key)? else {
+        return None;
+    };
+    let spec = GROUPS.get(&call.catalog, group)?.spec;
+    let at = spec.rule_ids().iter().position(|id| id == rule)?;
     let rule = Some(&spec.rules[at]).filter(|rule| !rule.annotations.contains_key(WATCHER))?;
     bonghwa_promql::Query::parse(&rule.expr).ok()
 }
@@ -232,7 +233,7 @@ fn silence_of(call: &Call, id: &str, labels: Labels, millis: i64) -> Silence {
 /// Returns a link to Grafana's Explore, with the data sources of `deploy/grafana`.
 fn explore(call: &Call, alert: &Alert, promql: Option<&str>) -> Option<url::Url> {
     let site = &call.api.site;
-    let period = (alert.began_at() - HOUR, alert.ends_at.unwrap_or(call.now));
+    let period = TimeRange::new(alert.began_at() - HOUR, alert.ends_at.unwrap_or(call.now));
     match promql {
         Some(expr) => grafana(
             site,
@@ -244,7 +245,7 @@ fn explore(call: &Call, alert: &Alert, promql: Option<&str>) -> Option<url::Url>
     }
 }
 
-pub(super) fn explore_trace(site: &Site, id: &str, period: (i64, i64)) -> Option<url::Url> {
+pub(super) fn explore_trace(site: &Site, id: &str, period: TimeRange) -> Option<url::Url> {
     let query = json!({ "refId": "A", "queryType": "traceql", "query": id });
     grafana(site, "bonghwa-traces", query, period)
 }
@@ -253,7 +254,7 @@ fn grafana(
     site: &Site,
     source: &str,
     query: serde_json::Value,
-    (from, to): (i64, i64),
+    TimeRange { from, to }: TimeRange,
 ) -> Option<url::Url> {
     let range = json!({ "from": from.to_string(), "to": to.to_string() });
     let panes = json!({ "a": { "datasource": source, "queries": [query], "range": range } });

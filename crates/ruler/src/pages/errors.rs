@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use bonghwa_alerting::{annotation, clip};
+use bonghwa_alerting::{annotation, clip, printable};
 use maud::{Markup, html};
 
 use super::alert::explore_trace;
 use super::telemetry::{STEP, Sections};
+use crate::TimeRange;
 use crate::error::Result;
 use crate::errors::{Duplicates, ErrorGroup, Occurrence, Sample, State, read_period};
 
@@ -34,14 +35,14 @@ impl Sections<'_> {
         // The group's sample is the error that the message showed. An old link shows no newer one.
         if let Some(sample) = own
             .map(|group| &group.sample)
-            .filter(|s| s.time <= self.period.1)
+            .filter(|s| s.time <= self.period.to)
         {
             let mut note = |error: Occurrence| {
                 if is_own(&error) && error.trace_id == sample.trace_id {
                     show(error);
                 }
             };
-            let moment = (sample.time, sample.time + 1);
+            let moment = TimeRange::at(sample.time);
             read_period(self.reader, &self.service, moment, MAX_READ, &mut note).await?;
         }
 
@@ -50,7 +51,7 @@ impl Sections<'_> {
         let mut note = |error: Occurrence| {
             if duplicates.check(&error).is_none() && is_own(&error) {
                 *bars
-                    .entry(error.time - (error.time - self.period.0) % STEP)
+                    .entry(error.time - (error.time - self.period.from) % STEP)
                     .or_default() += 1.0;
                 show(error);
             }
@@ -79,11 +80,11 @@ impl Sections<'_> {
                 (self.locale.time(sample.time, self.now)) " "
                 @if let Some(link) = link { a href=(link) { (sample.trace_id) } } @else { (sample.trace_id) }
             }
-            @if !sample.line.is_empty() { pre { (sample.line) } }
+            @if !sample.line.is_empty() { pre { (printable(&sample.line)) } }
             @if !sample.kind.is_empty() {
-                pre { b { (sample.exception()) } @if !sample.frame.is_empty() { "\nat " (sample.frame) } }
+                pre { b { (printable(&sample.exception())) } @if !sample.frame.is_empty() { "\nat " (sample.frame) } }
             }
-            @if !error.stack.is_empty() { pre.stack { (shortened(&error.stack)) } }
+            @if !error.stack.is_empty() { pre.stack { (printable(&shortened(&error.stack))) } }
         }
     }
 

@@ -1,6 +1,6 @@
 //! What an alert's page shows of an instance that has ended: its last log lines and its memory.
 
-use bonghwa_alerting::{annotation, clip};
+use bonghwa_alerting::{annotation, clip, printable};
 use maud::{Markup, html};
 
 use super::telemetry::{Sections, period_until};
@@ -29,7 +29,7 @@ impl Sections<'_> {
         };
 
         // The process may have lived until just before its next export.
-        let end = self.period.1.min(heard + 5 * MINUTE);
+        let end = self.period.to.min(heard + 5 * MINUTE);
         let query = format!(
             "SELECT time, severity_text, left(body, 500) AS line FROM logs WHERE {} AND {own} \
              ORDER BY time DESC LIMIT {LAST_LINES}",
@@ -66,7 +66,7 @@ impl Sections<'_> {
             }
             @if !lines.is_empty() {
                 h2 { (locale.pick("Last log lines", "마지막 로그")) }
-                pre { (lines.join("\n")) }
+                pre { (printable(&lines.join("\n"))) }
             }
             (self.graph(locale.pick("Memory in MB", "메모리 (MB)"), period, &memory))
         })

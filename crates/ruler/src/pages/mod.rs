@@ -87,14 +87,19 @@ fn state(alert: &Alert, locale: Locale, now: i64) -> &'static str {
     }
 }
 
-/// Returns the name of an alert's service, with its environment and cluster.
+/// Returns the name of an alert's service, with its environment, cluster and endpoint.
 fn service_name(alert: &Alert) -> String {
     let Service {
         environment,
         cluster,
         ..
     } = Service::of_labels(&alert.labels);
-    let mut parts = vec![alert.service(), &environment, &cluster];
+    let mut parts = vec![
+        alert.service(),
+        &environment,
+        &cluster,
+        alert.label("span_name"),
+    ];
     parts.retain(|part| !part.is_empty());
     parts.dedup();
     parts.join(" · ")

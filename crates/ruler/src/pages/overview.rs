@@ -7,6 +7,7 @@ use maud::{Markup, html};
 
 use super::{page, service_name, state};
 use crate::api::{self, Answer, Call};
+use crate::error::Result;
 use crate::errors::error_line;
 use crate::rows::Row;
 use crate::store::{self, ALERTS, SILENCES};
@@ -26,7 +27,7 @@ pub(super) async fn home(call: Call) -> Response {
         || !call.api.alertmanager_urls.is_empty();
     let services = services(&call)
         .await
-        .unwrap_or_else(|error| html! { p { (error) } });
+        .unwrap_or_else(|error| html! { p { (error.to_string()) } });
     let body = html! {
         h1 { "Bonghwa" }
         h2 { (locale.pick("Alerts: ", "알림: ")) (alerts.len()) }
@@ -51,12 +52,15 @@ pub(super) async fn home(call: Call) -> Response {
     page(locale, locale.pick("Overview", "개요"), body)
 }
 
-async fn services(call: &Call) -> Result<Markup, String> {
+async fn services(call: &Call) -> Result<Markup> {
     let locale = call.api.site.locale;
-    let data = call.api.data.as_ref().ok_or(locale.pick(
-        "Open this page on a querier.",
-        "querier 노드에서 이 페이지를 여세요.",
-    ))?;
+    let Some(data) = &call.api.data else {
+        let text = locale.pick(
+            "Open this page on a querier.",
+            "querier 노드에서 이 페이지를 여세요.",
+        );
+        return Ok(html! { p { (text) } });
+    };
     let error_line = error_line();
     let query = format!(
         "SELECT service_name, sum(1 - line) AS spans, sum(line) AS lines, sum(error) AS errors FROM ( \
@@ -69,10 +73,7 @@ async fn services(call: &Call) -> Result<Markup, String> {
         Ok((clip(row.text("service_name")?, 60), counts))
     };
     let reader = data.of(Vec::from_iter(call.tenants.iter().cloned()));
-    let rows = reader
-        .select(&query, read)
-        .await
-        .map_err(|error| error.to_string())?;
+    let rows = reader.select(&query, read).await?;
     Ok(html! {
         table {
             tr { @for name in locale.pick(["Service", "Spans", "Logs", "Errors"], ["서비스", "스팬", "로그", "오류"]) { th { (name) } } }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bonghwa_alerting::{Alert, Locale, Site, annotation, clip};
+use bonghwa_alerting::{Alert, Locale, Site, annotation, clip, printable};
 use bonghwa_cluster::seam;
 use bonghwa_promql::Query;
 use bonghwa_timeseries::{METRIC_NAME, Params, Value};
@@ -12,11 +12,11 @@ use maud::{Markup, html};
 
 use crate::cause::Symptom;
 use crate::data::{Reader, Source, literal};
-use crate::error::{Result, RulerError};
+use crate::error::Result;
 use crate::errors::ErrorGroup;
 use crate::rows::Row;
 use crate::service::ServiceRows;
-use crate::{HOUR, MINUTE};
+use crate::{HOUR, MINUTE, TimeRange};
 
 const BARS: i64 = 60;
 pub(super) const STEP: i64 = MINUTE / 2;
@@ -30,13 +30,13 @@ pub(super) struct Sections<'a> {
     pub site: &'a Site,
     pub locale: Locale,
     /// The time range to show. It ends with the alert, so that an old link shows no new data.
-    pub period: (i64, i64),
+    pub period: TimeRange,
     pub now: i64,
 }
 
 /// Returns the time of the graphs that end at `end`.
-pub(super) fn period_until(end: i64) -> (i64, i64) {
-    (end - BARS * STEP, end)
+pub(super) fn period_until(end: i64) -> TimeRange {
+    TimeRange::before(end, BARS * STEP)
 }
 
 pub(super) async fn sections(
@@ -81,7 +81,15 @@ pub(super) async fn sections(
             Err(error) => error.to_string(),
         };
     tracing::warn!(error, "an alert's page lacks its telemetry");
-    html! { p { (site.locale.pick("The telemetry cannot be read now.", "지금은 데이터를 읽을 수 없습니다.")) } }
+    let told = [
+        annotation::LOG_LINE,
+        annotation::EXCEPTION,
+        annotation::FRAME,
+    ];
+    html! {
+        @for text in told.iter().filter_map(|name| alert.annotations.get(*name)) { pre { (printable(text)) } }
+        p { (site.locale.pick("The telemetry cannot be read now.", "지금은 데이터를 읽을 수 없습니다.")) }
+    }
 }
 
 /// One span of a waterfall. Times are nanoseconds.
@@ -95,35 +103,35 @@ struct Span {
 
 impl Sections<'_> {
     /// Draws a bar for each time in Unix milliseconds.
-    pub fn graph(&self, title: &str, period: (i64, i64), bars: &[(i64, f64)]) -> Markup {
+    pub fn graph(&self, title: &str, period: TimeRange, bars: &[(i64, f64)]) -> Markup {
         let Some(top) = bars.iter().map(|(_, value)| value.abs()).reduce(f64::max) else {
             return Markup::default();
         };
         html! {
-            h2 { (title) " " small { (self.locale.pick("up to ", "최대 ")) ((top * 1e3).round() / 1e3) } }
+            h2 { (title) @if top > 0.0 { " " small { (self.locale.pick("up to ", "최대 ")) ((top * 1e3).round() / 1e3) } } }
             svg viewBox={ "0 0 " (BARS) " 1" } preserveAspectRatio="none" role="img" aria-label=(title) {
                 @for (time, value) in bars {
                     @let height = if top > 0.0 { (value.abs() / top).max(0.02) } else { 1.0 };
-                    rect x=((time - period.0) / STEP) y=(1.0 - height) width="0.8" height=(height) {}
+                    rect x=((time - period.from) / STEP) y=(1.0 - height) width="0.8" height=(height) {}
                 }
             }
-            .ends { @for time in [period.0, period.1] { span { (self.locale.time(time, self.now)) } } }
+            .ends { @for time in [period.from, period.to] { span { (self.locale.time(time, self.now)) } } }
         }
     }
 
     /// Returns the SQL for the start of a row's bar, in Unix milliseconds.
-    pub fn bar_of(column: &str, (from, _): (i64, i64)) -> String {
+    pub fn bar_of(column: &str, TimeRange { from, .. }: TimeRange) -> String {
         format!("(CAST({column} AS BIGINT) / 1000000 - {from}) / {STEP} * {STEP} + {from}")
     }
 
     async fn rule_graph(&self, query: Query) -> Result<Markup> {
-        let (from, to) = self.period;
+        let TimeRange { from, to } = self.period;
         let query = Arc::new(query);
         let answer = self
             .reader
             .promql(&query, Params::range(from + STEP, to, STEP))
             .await;
-        let (Value::Matrix(all), _) = answer.map_err(RulerError::Rule)? else {
+        let (Value::Matrix(all), _) = answer? else {
             return Ok(Markup::default());
         };
 
@@ -134,11 +142,12 @@ impl Sections<'_> {
         let points = own.into_iter().flat_map(|series| series.floats);
         let finite = points.filter(|(_, value)| value.is_finite());
         let bars = Vec::from_iter(finite.map(|(time, value)| (time - STEP, value)));
-        Ok(self.graph(
-            self.locale.pick("Value of the rule", "규칙의 값"),
-            self.period,
-            &bars,
-        ))
+        // A rule such as `up == 0` has no value to show.
+        let title = match bars.iter().all(|(_, value)| *value == 0.0) {
+            true => self.locale.pick("When the rule held", "조건이 충족된 시간"),
+            false => self.locale.pick("Value of the rule", "규칙의 값"),
+        };
+        Ok(self.graph(title, self.period, &bars))
     }
 
     async fn request_graph(&self, symptom: Symptom) -> Result<Markup> {

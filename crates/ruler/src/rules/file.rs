@@ -10,6 +10,7 @@ use bonghwa_promql::Query;
 use serde::Deserialize;
 
 use super::{GroupSpec, RuleSpec};
+use crate::error::{Result, RulerError};
 
 /// The valid rule groups of a file, and a message for each error in it.
 #[derive(Default)]
@@ -31,18 +32,26 @@ struct Written {
 impl RuleFile {
     /// Reads a file.
     pub fn load(path: &Path) -> Self {
-        Self::parse(file::read(path))
+        file::read(path).map_or_else(Self::unreadable, |text| Self::parse(&text))
     }
 
-    pub(crate) fn parse(text: Result<String, String>) -> Self {
+    pub(crate) fn unreadable(reason: String) -> Self {
+        RuleFile {
+            problems: vec![reason],
+            ..RuleFile::default()
+        }
+    }
+
+    pub(crate) fn parse(text: &str) -> Self {
         let mut file = RuleFile::default();
         // Skip unit test files, which are often in the same directory as the rules.
-        let written = text.and_then(|text| yaml(&text)).and_then(|value| {
-            match value.get("rule_files").and(value.get("tests")) {
-                Some(_) => Ok(Written::default()),
-                None => read(value, ""),
-            }
-        });
+        let written =
+            yaml(text).and_then(
+                |value| match value.get("rule_files").and(value.get("tests")) {
+                    Some(_) => Ok(Written::default()),
+                    None => read(value, ""),
+                },
+            );
         for group in written
             .map_err(|error| file.problems.push(error))
             .unwrap_or_default()
@@ -54,7 +63,7 @@ impl RuleFile {
                         .push(format!("two groups are named {:?}: rename one", group.name));
                 }
                 Ok(group) => file.groups.push(group),
-                Err(error) => file.problems.push(error),
+                Err(error) => file.problems.push(error.to_string()),
             }
         }
         file
@@ -109,7 +118,7 @@ impl RuleFile {
 
 /// Lists the YAML files in a directory and its direct subdirectories. If `path` is a file, returns
 /// only that file.
-pub fn rule_files(path: &Path) -> Result<Vec<PathBuf>, String> {
+pub fn rule_files(path: &Path) -> Result<Vec<PathBuf>> {
     if path.is_file() {
         return Ok(vec![path.into()]);
     }
@@ -131,11 +140,11 @@ pub fn rule_files(path: &Path) -> Result<Vec<PathBuf>, String> {
 
 /// Lists a directory without its hidden entries, because Kubernetes mounts each file a second time
 /// under `..data`.
-fn entries(directory: &Path) -> Result<Vec<PathBuf>, String> {
+fn entries(directory: &Path) -> Result<Vec<PathBuf>> {
     let entries = std::fs::read_dir(directory).map_err(|error| {
-        format!(
-            "{}: {error}: name a directory of rule files",
-            directory.display()
+        RulerError::invalid(
+            format!("{}: {error}", directory.display()),
+            "name a directory of rule files",
         )
     })?;
     Ok(entries
@@ -187,9 +196,9 @@ mod tests {
             ("name: b, interval: 10ms", "give 1s or more"),
             ("name: a", "two groups are named \"a\""),
         ] {
-            let file = RuleFile::parse(Ok(format!(
+            let file = RuleFile::parse(&format!(
                 "groups: [{{name: a, rules: [{{record: r, expr: 1}}]}}, {{{group}}}]"
-            )));
+            ));
             assert!(
                 file.problems.concat().contains(said) && file.count() == 1,
                 "{group}: {:?}",

@@ -11,8 +11,9 @@ use bonghwa_timeseries::{Labels, Params, Point, Sample, Value};
 
 use super::GroupSpec;
 use crate::data::{Rows, Source};
+use crate::error::{Result, RulerError};
 
-type Parse = fn(&str, &GroupSpec) -> Result<Box<dyn Expression>, String>;
+type Parse = fn(&str, &GroupSpec) -> Result<Box<dyn Expression>>;
 
 pub(crate) const LOGQL: &str = "logql";
 const LANGUAGES: [(&str, Parse); 4] = [
@@ -27,26 +28,26 @@ const LANGUAGES: [(&str, Parse); 4] = [
 pub(crate) trait Expression: Send + Sync {
     /// Returns the samples at a time in Unix milliseconds, and whether some data could not be
     /// reached.
-    async fn evaluate(&self, source: &dyn Source, time: i64)
-    -> Result<(Vec<Sample>, bool), String>;
+    async fn evaluate(&self, source: &dyn Source, time: i64) -> Result<(Vec<Sample>, bool)>;
 }
 
 /// Parses an expression in the language of its group.
-pub(crate) fn parse(text: &str, group: &GroupSpec) -> Result<Box<dyn Expression>, String> {
+pub(crate) fn parse(text: &str, group: &GroupSpec) -> Result<Box<dyn Expression>> {
     let name = group.language.as_deref().unwrap_or("promql");
     let Some((_, parse)) = LANGUAGES
         .iter()
         .find(|(known, _)| name.eq_ignore_ascii_case(known))
     else {
-        return Err(format!(
-            "`language` is {name:?}: write one of {}",
-            LANGUAGES.map(|(name, _)| name).join(", ")
+        let known = LANGUAGES.map(|(name, _)| name).join(", ");
+        return Err(RulerError::invalid(
+            format!("`language` is {name:?}"),
+            format!("write one of {known}"),
         ));
     };
     parse(text, group).map_err(
         |error| match group.language.is_none() && sql(text, group).is_ok() {
-            true => "`expr` is SQL: add `language: sql` to the group".into(),
-            false => format!("`expr`: {error}"),
+            true => RulerError::invalid("`expr` is SQL", "add `language: sql` to the group"),
+            false => error.within("`expr`"),
         },
     )
 }
@@ -57,8 +58,8 @@ struct PromQl {
     of_absence: bool,
 }
 
-fn promql(text: &str, _: &GroupSpec) -> Result<Box<dyn Expression>, String> {
-    let query = Query::parse(text).map_err(|error| error.to_string())?;
+fn promql(text: &str, _: &GroupSpec) -> Result<Box<dyn Expression>> {
+    let query = Query::parse(text).map_err(RulerError::syntax)?;
     let of_absence = text
         .split(|c: char| !c.is_alphanumeric())
         .any(|word| matches!(word, "absent" | "unless"));
@@ -67,20 +68,16 @@ fn promql(text: &str, _: &GroupSpec) -> Result<Box<dyn Expression>, String> {
             query: Arc::new(query),
             of_absence,
         })),
-        _ => Err(
-            "it must give an instant vector or a number: put a range into a function such as rate"
-                .into(),
-        ),
+        _ => Err(RulerError::invalid(
+            "it must give an instant vector or a number",
+            "put a range into a function such as rate",
+        )),
     }
 }
 
 #[async_trait]
 impl Expression for PromQl {
-    async fn evaluate(
-        &self,
-        source: &dyn Source,
-        time: i64,
-    ) -> Result<(Vec<Sample>, bool), String> {
+    async fn evaluate(&self, source: &dyn Source, time: i64) -> Result<(Vec<Sample>, bool)> {
         samples(
             source.promql(&self.query, Params::instant(time)).await?,
             self.of_absence,
@@ -88,22 +85,21 @@ impl Expression for PromQl {
     }
 }
 
-fn logql(text: &str, _: &GroupSpec) -> Result<Box<dyn Expression>, String> {
+fn logql(text: &str, _: &GroupSpec) -> Result<Box<dyn Expression>> {
     if bonghwa_logql::Selector::parse(text).is_ok() {
-        return Err("it must give numbers: put it into count_over_time(... [5m])".into());
+        return Err(RulerError::invalid(
+            "it must give numbers",
+            "put it into count_over_time(... [5m])",
+        ));
     }
     Ok(Box::new(Arc::new(
-        Metric::parse(text).map_err(|error| error.to_string())?,
+        Metric::parse(text).map_err(RulerError::syntax)?,
     )))
 }
 
 #[async_trait]
 impl Expression for Arc<Metric> {
-    async fn evaluate(
-        &self,
-        source: &dyn Source,
-        time: i64,
-    ) -> Result<(Vec<Sample>, bool), String> {
+    async fn evaluate(&self, source: &dyn Source, time: i64) -> Result<(Vec<Sample>, bool)> {
         samples(
             source.logql(self, Params::instant(time)).await?,
             self.tests_absence(),
@@ -123,20 +119,19 @@ pub(super) fn are_logql(texts: &[&str]) -> bool {
 }
 
 /// A rule expression in TraceQL. It covers the spans that started in the last five minutes.
-fn traceql(text: &str, _: &GroupSpec) -> Result<Box<dyn Expression>, String> {
-    match bonghwa_traceql::Query::parse(text).map_err(|error| error.to_string())? {
+fn traceql(text: &str, _: &GroupSpec) -> Result<Box<dyn Expression>> {
+    match bonghwa_traceql::Query::parse(text).map_err(RulerError::syntax)? {
         query if query.is_metrics() => Ok(Box::new(Arc::new(query))),
-        _ => Err("it must give numbers: add a stage such as | rate() > 0".into()),
+        _ => Err(RulerError::invalid(
+            "it must give numbers",
+            "add a stage such as | rate() > 0",
+        )),
     }
 }
 
 #[async_trait]
 impl Expression for Arc<bonghwa_traceql::Query> {
-    async fn evaluate(
-        &self,
-        source: &dyn Source,
-        time: i64,
-    ) -> Result<(Vec<Sample>, bool), String> {
+    async fn evaluate(&self, source: &dyn Source, time: i64) -> Result<(Vec<Sample>, bool)> {
         let (mut samples, partial) =
             samples(source.traceql(self, Params::instant(time)).await?, false)?;
         // A count of zero may only mean that the spans could not be reached.
@@ -159,7 +154,7 @@ impl Expression for Arc<bonghwa_traceql::Query> {
 }
 
 /// Returns the samples of a result. A rule that tests for absence gets none from a partial result.
-fn samples(result: (Value, bool), of_absence: bool) -> Result<(Vec<Sample>, bool), String> {
+fn samples(result: (Value, bool), of_absence: bool) -> Result<(Vec<Sample>, bool)> {
     match result {
         (_, true) if of_absence => Ok((Vec::new(), true)),
         (Value::Vector(samples), partial) => Ok((samples, partial)),
@@ -170,7 +165,10 @@ fn samples(result: (Value, bool), of_absence: bool) -> Result<(Vec<Sample>, bool
             }],
             partial,
         )),
-        _ => Err("the result is no instant vector".into()),
+        _ => Err(RulerError::invalid(
+            "the result is no instant vector",
+            "aggregate it",
+        )),
     }
 }
 
@@ -178,19 +176,20 @@ fn samples(result: (Value, bool), of_absence: bool) -> Result<(Vec<Sample>, bool
 /// else the last column of numbers, or else 1. All other columns are labels.
 struct Sql(String);
 
-fn sql(text: &str, group: &GroupSpec) -> Result<Box<dyn Expression>, String> {
+fn sql(text: &str, group: &GroupSpec) -> Result<Box<dyn Expression>> {
     if group.query_offset.is_some_and(|offset| !offset.0.is_zero()) {
-        return Err(
-            "`query_offset` does not move SQL's now(): subtract the offset in the query".into(),
-        );
+        return Err(RulerError::invalid(
+            "`query_offset` does not move SQL's now()",
+            "subtract the offset in the query",
+        ));
     }
-    bonghwa_query::check_sql(text).map_err(|error| error.to_string())?;
+    bonghwa_query::check_sql(text).map_err(RulerError::syntax)?;
     Ok(Box::new(Sql(text.into())))
 }
 
 #[async_trait]
 impl Expression for Sql {
-    async fn evaluate(&self, source: &dyn Source, _: i64) -> Result<(Vec<Sample>, bool), String> {
+    async fn evaluate(&self, source: &dyn Source, _: i64) -> Result<(Vec<Sample>, bool)> {
         let Rows {
             columns,
             rows,

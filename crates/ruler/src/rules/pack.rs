@@ -227,7 +227,7 @@ impl Pack {
             include_str!("pack.yaml").to_owned(),
             |text, (name, value)| text.replace(name, value),
         );
-        let mut file = RuleFile::parse(Ok(text));
+        let mut file = RuleFile::parse(&text);
         for rule in file.groups.iter_mut().flat_map(|group| &mut group.rules) {
             for name in [annotation::TITLE, "summary"] {
                 let korean = rule.annotations.remove(&format!("{name}_ko"));

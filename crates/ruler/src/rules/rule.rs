@@ -13,6 +13,7 @@ use super::language::{self, Expression};
 use super::spec::{GroupSpec, NoData, RuleSpec};
 use crate::active::{Active, Found, Timing};
 use crate::data::Source;
+use crate::error::{Result, RulerError};
 use crate::service::with_identity;
 use crate::watch::{Findings, WATCHER};
 
@@ -68,14 +69,20 @@ pub(crate) struct Outcome {
 }
 
 impl Rule {
-    pub fn new(id: String, spec: &RuleSpec, group: &GroupSpec) -> Result<Self, String> {
+    pub fn new(id: String, spec: &RuleSpec, group: &GroupSpec) -> Result<Self> {
         if spec.alert.is_empty() == spec.record.is_empty() {
-            return Err("give it either `alert` or `record`".into());
+            return Err(RulerError::invalid(
+                "it has no name, or two",
+                "give it either `alert` or `record`",
+            ));
         }
         if spec.alert.is_empty()
             && (spec.r#for.or(spec.keep_firing_for).is_some() || !spec.annotations.is_empty())
         {
-            return Err("`for`, `keep_firing_for` and `annotations` are only for alerting rules: remove them".into());
+            return Err(RulerError::invalid(
+                "`for`, `keep_firing_for` and `annotations` are only for alerting rules",
+                "remove them",
+            ));
         }
         let spec = RuleSpec {
             labels: group
@@ -95,7 +102,9 @@ impl Rule {
                 let template = Template::parse(&format!("{VARIABLES}{text}"));
                 templates.insert(
                     text.clone(),
-                    template.map_err(|error| format!("`{section}.{name}`: {error}"))?,
+                    template.map_err(|error| {
+                        RulerError::from(error).within(format!("`{section}.{name}`"))
+                    })?,
                 );
             }
         }
@@ -120,18 +129,19 @@ impl Rule {
     }
 
     /// Evaluates the rule. After an error its alerts stay as they were.
-    pub async fn evaluate(&mut self, at: &Evaluation<'_>) -> Result<Outcome, String> {
+    pub async fn evaluate(&mut self, at: &Evaluation<'_>) -> Result<Outcome> {
         let mut outcome = Outcome {
             time: at.time - self.query_offset,
             ..Outcome::default()
         };
         let (mut samples, partial) = self.expression.evaluate(at.source, outcome.time).await?;
         if samples.len() > self.limit {
-            return Err(format!(
-                "it has {} results, and its limit is {}: narrow or aggregate it",
+            let problem = format!(
+                "it has {} results, and its limit is {}",
                 samples.len(),
                 self.limit
-            ));
+            );
+            return Err(RulerError::invalid(problem, "narrow or aggregate it"));
         }
         outcome.problem = partial.then(|| PARTIAL.into());
         if self.spec.record.is_empty() {
@@ -235,7 +245,7 @@ impl Rule {
         }));
     }
 
-    fn recorded(&self, mut samples: Vec<Sample>) -> Result<Vec<Sample>, String> {
+    fn recorded(&self, mut samples: Vec<Sample>) -> Result<Vec<Sample>> {
         let mut seen = HashSet::new();
         for Sample { labels, .. } in &mut samples {
             let own = self
@@ -261,7 +271,7 @@ impl Rule {
         samples: &[Sample],
         at: &Evaluation<'_>,
         problem: &mut Option<String>,
-    ) -> Result<Found, String> {
+    ) -> Result<Found> {
         let context = Context {
             external_url: at.external_url.into(),
             now: at.time,
@@ -291,10 +301,11 @@ impl Rule {
                 .map(|(name, value)| name.len() + value.len())
                 .sum::<usize>();
             if bytes > MAX_ALERT_BYTES {
-                return Err(format!(
-                    "its alerts have more than {} MiB of text: narrow or aggregate it",
+                let problem = format!(
+                    "its alerts have more than {} MiB of text",
                     MAX_ALERT_BYTES >> 20
-                ));
+                );
+                return Err(RulerError::invalid(problem, "narrow or aggregate it"));
             }
             if found
                 .insert(labels, (promql::number::format(value(sample)), annotations))
@@ -347,7 +358,7 @@ impl<'a> Expander<'a> {
         expanded
     }
 
-    async fn render(&mut self, template: &Template, data: &Value) -> Result<String, String> {
+    async fn render(&mut self, template: &Template, data: &Value) -> Result<String> {
         loop {
             let query = match template.render(data, &self.context) {
                 Err(gotemplate::Error::Query(query))
@@ -355,7 +366,7 @@ impl<'a> Expander<'a> {
                 {
                     query
                 }
-                rendered => return rendered.map_err(|error| error.to_string()),
+                rendered => return Ok(rendered?),
             };
             let (samples, _) = language::parse(&query, &GroupSpec::default())?
                 .evaluate(self.at.source, self.at.time)
@@ -417,8 +428,53 @@ fn alert_series(alert: &Alert) -> [Sample; 2] {
     })
 }
 
-fn twice(labels: &promql::Labels) -> String {
-    format!(
-        "two results get the same labels, one of them {labels}: aggregate them, or keep a label that differs"
+fn twice(labels: &promql::Labels) -> RulerError {
+    RulerError::invalid(
+        format!("two results get the same labels, one of them {labels}"),
+        "aggregate them, or keep a label that differs",
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    use crate::rules::test_series::TestSeries;
+
+    #[test]
+    fn a_partial_read_ends_no_alert_and_is_reported() {
+        let spec = RuleSpec {
+            alert: "A".into(),
+            expr: "up".into(),
+            ..RuleSpec::default()
+        };
+        let mut rule = Rule::new("a".into(), &spec, &GroupSpec::default()).unwrap();
+        rule.active.update(
+            Found::from([Default::default()]),
+            false,
+            Timing::default(),
+            0,
+        );
+        let at = Evaluation {
+            source: &TestSeries {
+                samples: BTreeMap::new(),
+                step: 1,
+            },
+            time: 1,
+            external_labels: &Labels::new(),
+            external_url: "",
+            pack: None,
+        };
+        for is_partial in [true, false] {
+            let outcome = rule.apply(
+                &Findings {
+                    is_partial,
+                    ..Findings::default()
+                },
+                &at,
+            );
+            assert_eq!(outcome.problem.is_some(), is_partial);
+            assert_eq!(rule.active.iter().count(), usize::from(is_partial));
+        }
+    }
 }

@@ -11,6 +11,7 @@ use serde_yaml_ng::Value;
 
 use super::Rule;
 use super::language::{LOGQL, are_logql};
+use crate::error::{Result, RulerError};
 use crate::store::hashed;
 
 /// A rule group that is stored in meta, where every ruler can read it.
@@ -113,19 +114,18 @@ impl RuleSpec {
 
 impl GroupSpec {
     /// Reads a group. An invalid rule is left out, and a message about it is added to `problems`.
-    pub fn read(
-        mut value: Value,
-        from: Provenance,
-        problems: &mut Vec<String>,
-    ) -> Result<Self, String> {
+    pub fn read(mut value: Value, from: Provenance, problems: &mut Vec<String>) -> Result<Self> {
         let name = value["name"].as_str().unwrap_or_default().to_owned();
-        let in_group = |error| format!("group {name:?}: {error}");
+        let in_group = |error: RulerError| error.within(format!("group {name:?}"));
         let rules = value
             .get_mut("rules")
             .and_then(Value::as_sequence_mut)
             .map(std::mem::take)
             .unwrap_or_default();
-        let mut group = read(value, "").and_then(Self::checked).map_err(in_group)?;
+        let mut group = read(value, "")
+            .map_err(RulerError::Syntax)
+            .and_then(Self::checked)
+            .map_err(in_group)?;
         let texts = Vec::from_iter(rules.iter().filter_map(|rule| rule["expr"].as_str()));
         if from == Provenance::LokiApi || from == Provenance::File && are_logql(&texts) {
             group.language.get_or_insert_with(|| LOGQL.into());
@@ -137,10 +137,14 @@ impl GroupSpec {
                 .unwrap_or_default()
                 .to_owned();
             match read(rule, "")
+                .map_err(RulerError::Syntax)
                 .and_then(|rule| Rule::new(String::new(), &rule, &group).map(|_| rule))
             {
                 Ok(rule) => group.rules.push(rule),
-                Err(error) => problems.push(in_group(format!("rule {number}, {name:?}: {error}"))),
+                Err(error) => {
+                    let error = error.within(format!("rule {number}, {name:?}"));
+                    problems.push(in_group(error).to_string());
+                }
             }
         }
         Ok(group)
@@ -152,24 +156,31 @@ impl GroupSpec {
             .is_some_and(|name| name.eq_ignore_ascii_case(LOGQL))
     }
 
-    fn checked(mut self) -> Result<Self, String> {
+    fn checked(mut self) -> Result<Self> {
         self.interval = self.interval.filter(|interval| !interval.0.is_zero());
         if self.name.is_empty() {
-            return Err("`name` is missing: give the group one".into());
+            return Err(RulerError::invalid(
+                "`name` is missing",
+                "give the group one",
+            ));
         }
         if self
             .interval
             .is_some_and(|interval| interval.millis() < 1000)
         {
-            return Err("`interval` is too short: give 1s or more".into());
+            return Err(RulerError::invalid(
+                "`interval` is too short",
+                "give 1s or more",
+            ));
         }
         match self
             .source_tenants
             .iter()
             .find(|name| TenantId::new(name).is_err())
         {
-            Some(name) => Err(format!(
-                "`source_tenants` has {name:?}: write one tenant's name in each item"
+            Some(name) => Err(RulerError::invalid(
+                format!("`source_tenants` has {name:?}"),
+                "write one tenant's name in each item",
             )),
             None => Ok(self),
         }
@@ -195,7 +206,7 @@ impl GroupSpec {
         self.rules.iter().map(id).collect()
     }
 
-    pub fn compile(&self) -> Result<Vec<Rule>, String> {
+    pub fn compile(&self) -> Result<Vec<Rule>> {
         self.rule_ids()
             .into_iter()
             .zip(&self.rules)

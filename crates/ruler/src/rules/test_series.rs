@@ -8,6 +8,7 @@ use bonghwa_promql::Query;
 use bonghwa_timeseries::{Evaluation, Labels, Params, Point, Series, Value};
 
 use crate::data::{Rows, Source};
+use crate::error::{Result, RulerError};
 
 pub(super) struct TestSeries {
     pub samples: BTreeMap<Labels, BTreeMap<i64, Point>>,
@@ -63,31 +64,28 @@ impl TestSeries {
 
 #[async_trait]
 impl Source for TestSeries {
-    async fn promql(&self, query: &Arc<Query>, params: Params) -> Result<(Value, bool), String> {
-        Ok((
-            self.evaluate(query, params)
-                .map_err(|error| error.to_string())?,
-            false,
+    async fn promql(&self, query: &Arc<Query>, params: Params) -> Result<(Value, bool)> {
+        Ok((self.evaluate(query, params)?, false))
+    }
+
+    async fn logql(&self, _: &Arc<bonghwa_logql::Metric>, _: Params) -> Result<(Value, bool)> {
+        Err(RulerError::invalid(
+            "a unit test has no logs",
+            "keep LogQL rules in a file of their own",
         ))
     }
 
-    async fn logql(
-        &self,
-        _: &Arc<bonghwa_logql::Metric>,
-        _: Params,
-    ) -> Result<(Value, bool), String> {
-        Err("a unit test has no logs: keep LogQL rules in a file of their own".into())
+    async fn traceql(&self, _: &Arc<bonghwa_traceql::Query>, _: Params) -> Result<(Value, bool)> {
+        Err(RulerError::invalid(
+            "a unit test has no spans",
+            "keep TraceQL rules in a file of their own",
+        ))
     }
 
-    async fn traceql(
-        &self,
-        _: &Arc<bonghwa_traceql::Query>,
-        _: Params,
-    ) -> Result<(Value, bool), String> {
-        Err("a unit test has no spans: keep TraceQL rules in a file of their own".into())
-    }
-
-    async fn sql(&self, _: &str) -> Result<Rows, String> {
-        Err("a unit test has no tables: keep SQL rules in a file of their own".into())
+    async fn sql(&self, _: &str) -> Result<Rows> {
+        Err(RulerError::invalid(
+            "a unit test has no tables",
+            "keep SQL rules in a file of their own",
+        ))
     }
 }

@@ -14,6 +14,7 @@ use serde::Deserialize;
 use super::test_series::TestSeries;
 use super::{Evaluation, GroupSpec, Rule, RuleFile, language};
 use crate::MINUTE;
+use crate::error::{Result, RulerError};
 
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -79,8 +80,10 @@ struct ExpectedSample {
 }
 
 /// Runs the tests of a file, and describes each failure. An error means that a file is invalid.
-pub async fn unit_test(path: &Path) -> Result<Vec<String>, String> {
-    let file: File = read(yaml(&file::read(path)?)?, "")?;
+pub async fn unit_test(path: &Path) -> Result<Vec<String>> {
+    let text = file::read(path).map_err(RulerError::File)?;
+    let file = yaml(&text).and_then(|value| read::<File>(value, ""));
+    let file = file.map_err(RulerError::Syntax)?;
     let mut groups = Vec::new();
     for pattern in &file.rule_files {
         let paths: Vec<_> = glob::glob(&path.with_file_name(pattern).to_string_lossy())
@@ -89,15 +92,16 @@ pub async fn unit_test(path: &Path) -> Result<Vec<String>, String> {
             .flatten()
             .collect();
         if paths.is_empty() {
-            return Err(format!(
-                "`rule_files` has {pattern:?}, which matches no file: name it relative to the test"
+            return Err(RulerError::invalid(
+                format!("`rule_files` has {pattern:?}, which matches no file"),
+                "name it relative to the test",
             ));
         }
         for path in paths {
             let rules = RuleFile::load(&path);
-            rules.problems.first().map_or(Ok(()), |problem| {
-                Err(format!("{}: {problem}", path.display()))
-            })?;
+            if let Some(problem) = rules.problems.first() {
+                return Err(RulerError::syntax(problem).within(path.display().to_string()));
+            }
             groups.extend(rules.groups);
         }
     }
@@ -115,7 +119,7 @@ pub async fn unit_test(path: &Path) -> Result<Vec<String>, String> {
         let failed = test
             .run(&file, &groups)
             .await
-            .unwrap_or_else(|error| vec![error]);
+            .unwrap_or_else(|error| vec![error.to_string()]);
         failures.extend(
             failed
                 .into_iter()
@@ -126,7 +130,7 @@ pub async fn unit_test(path: &Path) -> Result<Vec<String>, String> {
 }
 
 impl Test {
-    async fn run(&self, file: &File, groups: &[GroupSpec]) -> Result<Vec<String>, String> {
+    async fn run(&self, file: &File, groups: &[GroupSpec]) -> Result<Vec<String>> {
         let step = file
             .evaluation_interval
             .map(Span::millis)
@@ -157,7 +161,7 @@ impl Test {
                 let outcome = rule
                     .evaluate(&at)
                     .await
-                    .map_err(|error| format!("rule {}: {error}", rule.spec.name()))?;
+                    .map_err(|error| error.within(format!("rule {}", rule.spec.name())))?;
                 for (labels, value) in points(outcome.samples) {
                     series
                         .samples
@@ -179,7 +183,7 @@ impl Test {
     }
 
     /// Returns the time of the first sample, in Unix milliseconds.
-    fn start(&self) -> Result<i64, String> {
+    fn start(&self) -> Result<i64> {
         let text = self.start_timestamp.as_deref().unwrap_or("0");
         let seconds = text
             .parse::<f64>()
@@ -194,11 +198,14 @@ impl Test {
             )
         });
         time.ok_or_else(|| {
-            format!("`start_timestamp` is {text:?}: write Unix seconds, or 2026-01-01T00:00:00Z")
+            RulerError::invalid(
+                format!("`start_timestamp` is {text:?}"),
+                "write Unix seconds, or 2026-01-01T00:00:00Z",
+            )
         })
     }
 
-    fn series(&self, start: i64, step: i64) -> Result<TestSeries, String> {
+    fn series(&self, start: i64, step: i64) -> Result<TestSeries> {
         let (mut samples, interval) = (BTreeMap::new(), self.interval.map_or(step, Span::millis));
         for input in &self.input_series {
             let timed = (0i64..)
@@ -241,12 +248,7 @@ impl AlertCase {
 }
 
 impl QueryCase {
-    async fn check(
-        &self,
-        series: &TestSeries,
-        start: i64,
-        fuzzy: bool,
-    ) -> Result<Option<String>, String> {
+    async fn check(&self, series: &TestSeries, start: i64, fuzzy: bool) -> Result<Option<String>> {
         let (got, _) = language::parse(&self.expr, &GroupSpec::default())?
             .evaluate(series, start + millis(self.eval_time))
             .await?;
@@ -261,7 +263,7 @@ impl QueryCase {
             self.exp_samples
                 .iter()
                 .map(sample)
-                .collect::<Result<BTreeMap<_, _>, String>>()?,
+                .collect::<Result<BTreeMap<_, _>>>()?,
         );
         let equal = |pair: (&Point, &Point)| match pair {
             (Point::Float(a), Point::Float(b)) => {
@@ -276,12 +278,12 @@ impl QueryCase {
 }
 
 impl ExpectedSample {
-    fn point(&self) -> Result<Point, String> {
+    fn point(&self) -> Result<Point> {
         if let Some(text) = &self.histogram {
             return Ok(values(text)?
                 .pop()
                 .flatten()
-                .ok_or("`histogram` is empty: leave it out")?
+                .ok_or_else(|| RulerError::invalid("`histogram` is empty", "leave it out"))?
                 .0);
         }
         let value = self
@@ -294,7 +296,7 @@ impl ExpectedSample {
         value
             .parse()
             .map(Point::Float)
-            .map_err(|_| format!("`value` is {value:?}: write a number"))
+            .map_err(|_| RulerError::invalid(format!("`value` is {value:?}"), "write a number"))
     }
 }
 
@@ -316,12 +318,15 @@ fn points(samples: Vec<Sample>) -> BTreeMap<promql::Labels, Point> {
         .collect()
 }
 
-fn labels(text: &str) -> Result<promql::Labels, String> {
-    parse_labels(if text.is_empty() { "{}" } else { text })
+fn labels(text: &str) -> Result<promql::Labels> {
+    parse_labels(if text.is_empty() { "{}" } else { text }).map_err(RulerError::Syntax)
 }
 
-fn values(text: &str) -> Result<Vec<Item>, String> {
+fn values(text: &str) -> Result<Vec<Item>> {
     parse_values(text).map_err(|error| {
-        format!("`values`: {error}: write 1+2x10, _, stale or {{{{count:1 sum:2 buckets:[1]}}}}")
+        RulerError::invalid(
+            format!("`values`: {error}"),
+            "write 1+2x10, _, stale or {{count:1 sum:2 buckets:[1]}}",
+        )
     })
 }

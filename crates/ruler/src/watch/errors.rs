@@ -12,7 +12,8 @@ use serde::{Deserialize, Serialize};
 use super::{Check, Finding, Findings, Watcher};
 use crate::error::Result;
 use crate::errors::{
-    ErrorGroup, GROUP_LABEL, Groups, OVERFLOW, Occurrence, Pass, Reason, Sample, State, read_signal,
+    DeletedSamples, ErrorGroup, GROUP_LABEL, Groups, OVERFLOW, Occurrence, Pass, Reason, Sample,
+    State, read_signal,
 };
 use crate::service::Service;
 use crate::store::CURSORS;
@@ -29,6 +30,11 @@ const CATCH_UP: i64 = 15 * MINUTE;
 /// After a failed read, only the errors of this time are sought. Otherwise one damaged block, or
 /// more data than a query can read, would stop all alarms.
 const AFTER_FAILURE: i64 = 5 * MINUTE;
+/// After a restart, at most this many counted errors of each signal are recalled, from this time.
+const MAX_RECALLED: usize = 5_000;
+const RECALLED: i64 = 5 * MINUTE;
+/// An SDK may give up on an export this long after Bonghwa is back.
+const EXPORT_TIMEOUT: i64 = 30_000;
 /// A message says that an error arrived late if it took longer than this.
 const LATE: i64 = 2 * MINUTE;
 /// Counts are stored this often, or once a minute if more than `FEW_CHANGES` groups changed.
@@ -61,12 +67,22 @@ pub(super) struct Errors {
     stored_at: i64,
     /// Whether the last read of each signal failed.
     has_failed: [bool; 2],
+    deleted: DeletedSamples,
 }
 
 #[async_trait]
 impl Watcher for Errors {
     async fn check(&mut self, check: &Check<'_>) -> Result<Findings> {
-        let mut groups = self.groups.take().unwrap_or_else(|| self.load(check));
+        let mut groups = match self.groups.take() {
+            Some(groups) => groups,
+            None => {
+                let mut groups = self.load(check);
+                if self.read_at.is_some() {
+                    recall(&mut groups, check).await;
+                }
+                groups
+            }
+        };
         let findings = self.follow(&mut groups, check).await;
         self.groups = Some(groups);
         findings
@@ -82,6 +98,7 @@ impl Errors {
             positions: [None, None],
             stored_at: 0,
             has_failed: [false; 2],
+            deleted: DeletedSamples::default(),
         }
     }
 
@@ -127,6 +144,9 @@ impl Errors {
             ..pass(service, check)
         };
         groups.advance(check.catalog, check.tenant, pass_of);
+        self.deleted
+            .erase(groups, check.reader, check.catalog, check.now)
+            .await;
 
         for group in groups.iter() {
             findings.alerts.extend(alerts(group, check));
@@ -183,6 +203,10 @@ impl Errors {
         if !rows.is_empty() {
             let limit = self.read_at.is_none().then_some(MAX_LEARNED);
             let mut count = |error: Occurrence| {
+                // Bonghwa's own absence is no error of the service.
+                if error.is_export_failure && error.time < check.awake_since + EXPORT_TIMEOUT {
+                    return;
+                }
                 let until = match groups.get(&error.id) {
                     Some(group) => counted_until.get(&group.id).copied(),
                     // Without a group of its own, the error may be counted in an overflow.
@@ -230,6 +254,32 @@ impl Errors {
             at: now,
             positions: self.positions.each_ref().map(stored),
         }
+    }
+}
+
+/// Recalls the failures that the last ruler counted, so that their further reports do not count.
+/// Spans come first, because a line that is recalled before it is read would look like a loop.
+async fn recall(groups: &mut Groups, check: &Check<'_>) {
+    for (signal, time) in SIGNALS.into_iter().rev() {
+        let condition = format!("{time} >= '{}'", rfc3339(check.now - RECALLED));
+        let mut note = |error: Occurrence| {
+            if groups
+                .get(&error.id)
+                .is_some_and(|group| error.time <= group.last_seen)
+            {
+                groups.remember(&error);
+            }
+        };
+        // Without these rows, a few failures count twice. That must not hold back new errors.
+        let _ = read_signal(
+            check.reader,
+            signal,
+            None,
+            &condition,
+            Some(MAX_RECALLED),
+            &mut note,
+        )
+        .await;
     }
 }
 
@@ -343,7 +393,7 @@ fn account_for(alert: &Alert, groups: &Groups, check: &Check<'_>, findings: &mut
         return;
     };
     let errors = errors(incident.count, locale);
-    let lasted = locale.duration(group.last_seen - incident.began);
+    let lasted = locale.duration((group.last_seen - incident.began).max(1000));
     let total = match incident.count {
         1 => errors,
         _ => locale.pick(

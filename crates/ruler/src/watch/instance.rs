@@ -10,7 +10,7 @@ const BEATS: usize = 24;
 const OVERLAP: i64 = 2 * MINUTE;
 /// A process that runs longer is a worker, not a job. This is less than the hour for which a
 /// restarted ruler reads heartbeats.
-const LONGEST_JOB: i64 = 30 * MINUTE;
+pub(super) const LONGEST_JOB: i64 = 30 * MINUTE;
 /// Restarts are counted over this time.
 pub(super) const RESTART_WINDOW: i64 = 15 * MINUTE;
 

@@ -4,9 +4,12 @@
 //! the watcher of its group finds its alerts. Its `expr` is only for older rulers in the cluster.
 
 mod errors;
+mod exported;
 mod instance;
 mod requests;
 mod services;
+mod serving;
+mod traffic;
 
 use std::collections::HashMap;
 

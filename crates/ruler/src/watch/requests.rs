@@ -1,63 +1,42 @@
-//! `FailedRequests`, `HighLatency` and `RequestsStopped`: measures each endpoint in its spans.
+//! `FailedRequests`, `HighLatency` and `RequestsStopped`: judges the `traffic` of each endpoint.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 
 use async_trait::async_trait;
-use bonghwa_alerting::{Alert, Labels, clip, rfc3339};
+use bonghwa_alerting::{Alert, Labels};
 use bonghwa_gotemplate::duration;
 use bonghwa_model::heartbeat;
 
-use super::{Check, Finding, Findings, Watcher};
+use super::traffic::{Endpoint, MIN_BAD, Traffic};
+use super::{Check, Finding, Findings, Watcher, exported};
 use crate::error::Result;
-use crate::rows::Row;
+
 use crate::service::Service;
-use crate::{HOUR, MINUTE};
+use crate::{HOUR, TimeRange};
 
 const FAILED: &str = "FailedRequests";
 const LATENCY: &str = "HighLatency";
 const STOPPED: &str = "RequestsStopped";
 
-/// Fewer failed or slow requests in a window raise no alert.
-const MIN_BAD: usize = 5;
-const MIN_REQUESTS: usize = 10;
-/// Longer requests may be missed. This covers the common timeout of five minutes.
-const LONGEST_REQUEST: i64 = 6 * MINUTE;
-/// Durations that differ by less than this factor may share a bucket.
-const PRECISION: f64 = 1.02;
 /// Traffic is steady if each window had this many requests, for this many windows.
 const STEADY_REQUESTS: usize = 60;
 const STEADY_WINDOWS: i64 = 5;
 
 #[derive(Default)]
 pub(super) struct Requests {
+    traffic: Traffic,
     /// The first and the last check in a row at which a service had steady traffic.
     steady: HashMap<Service, (i64, i64)>,
-}
-
-/// The requests of one endpoint in the window.
-#[derive(Default)]
-struct Endpoint {
-    requests: usize,
-    failed: usize,
-    first_failure: Option<i64>,
-    /// The requests that a caller waits for. Consumed messages are not among them.
-    buckets: Vec<Bucket>,
-}
-
-/// Requests of nearly the same duration.
-struct Bucket {
-    /// The duration of the shortest one, in seconds.
-    seconds: f64,
-    requests: usize,
-    first: i64,
-    last: i64,
 }
 
 #[async_trait]
 impl Watcher for Requests {
     async fn check(&mut self, check: &Check<'_>) -> Result<Findings> {
-        let mut findings = Findings::default();
-        let endpoints = measure(check, &mut findings).await?;
+        let mut findings = Findings {
+            is_partial: self.traffic.read(check).await?,
+            ..Findings::default()
+        };
+        let endpoints = self.traffic.endpoints();
 
         let mut traffic: HashMap<&Service, usize> = HashMap::new();
         for ((service, name), endpoint) in &endpoints {
@@ -80,86 +59,6 @@ impl Watcher for Requests {
             self.stopped(&traffic, check, &mut findings).await?;
         }
         Ok(findings)
-    }
-}
-
-/// Returns the endpoints that had requests in the window. Notes in `findings` whether some spans
-/// are out of reach.
-async fn measure(
-    check: &Check<'_>,
-    findings: &mut Findings,
-) -> Result<BTreeMap<(Service, String), Endpoint>> {
-    let window = check.pack.request_window();
-    // A request counts when it ends. The bound on its start lets the scan skip older data.
-    let query = format!(
-        "SELECT {}, name, kind = 'server' AS is_served, \
-           CAST(ln(greatest(duration_ns / 1e6, 1.0)) / ln({PRECISION}) AS BIGINT) AS bucket, \
-           count(*) AS requests, count(*) FILTER (WHERE status_code = 'error') AS failed, \
-           min(start_time) FILTER (WHERE status_code = 'error') AS first_failure, \
-           min(duration_ns) AS shortest, min(start_time) AS earliest, max(start_time) AS latest \
-         FROM spans WHERE kind IN ('server', 'consumer') AND start_time > '{}' AND end_time > '{}' \
-         GROUP BY 1, 2, 3, 4, 5, 6, 7",
-        Service::sql_columns(),
-        rfc3339(check.now - window - LONGEST_REQUEST),
-        rfc3339(check.now - window),
-    );
-
-    let mut endpoints: BTreeMap<_, Endpoint> = BTreeMap::new();
-    let mut read = |row: Row<'_>| {
-        let key = (Service::of_row(row)?, clip(row.text("name")?, 500));
-        let endpoint = endpoints.entry(key).or_default();
-        let requests = row.count("requests")?;
-        endpoint.requests += requests;
-        endpoint.failed += row.count("failed")?;
-        let failures = [endpoint.first_failure, row.optional_time("first_failure")?];
-        endpoint.first_failure = failures.into_iter().flatten().min();
-
-        if row.flag("is_served")? {
-            endpoint.buckets.push(Bucket {
-                seconds: row.int("shortest")? as f64 / 1e9,
-                requests,
-                first: row.time("earliest")?,
-                last: row.time("latest")?,
-            });
-        }
-        Ok(())
-    };
-    findings.is_partial = check.reader.each_row(&query, None, &mut read).await?;
-
-    for endpoint in endpoints.values_mut() {
-        endpoint
-            .buckets
-            .sort_by(|a, b| a.seconds.total_cmp(&b.seconds));
-    }
-    Ok(endpoints)
-}
-
-impl Endpoint {
-    fn served(&self) -> usize {
-        self.buckets.iter().map(|bucket| bucket.requests).sum()
-    }
-
-    /// Returns the duration of a real request, at most 2 % below the true 95th percentile.
-    fn p95(&self) -> Option<f64> {
-        let rank = (self.served() * 95).div_ceil(100);
-        let mut passed = 0;
-        let bucket = self.buckets.iter().find(|bucket| {
-            passed += bucket.requests;
-            passed >= rank
-        });
-        bucket.map(|bucket| bucket.seconds)
-    }
-
-    /// Returns when the slow requests began, if there are enough over a long enough time. A process
-    /// that has just started is slow only for a moment.
-    fn slow_since(&self, limit: f64, window: i64) -> Option<i64> {
-        let slow = self.buckets.iter().filter(|bucket| bucket.seconds > limit);
-        let first = slow.clone().map(|bucket| bucket.first).min()?;
-        let last = slow.clone().map(|bucket| bucket.last).max()?;
-        let count: usize = slow.map(|bucket| bucket.requests).sum();
-
-        let is_enough = count >= MIN_BAD && self.served() >= MIN_REQUESTS;
-        (is_enough && last - first >= window / 4 && self.p95()? > limit).then_some(first)
     }
 }
 
@@ -316,41 +215,10 @@ async fn lives(service: &Service, check: &Check<'_>) -> Result<bool> {
         "SELECT time FROM metrics WHERE name = '{}' AND scope_name = '{}' AND {} LIMIT 1",
         heartbeat::METRIC,
         heartbeat::SCOPE,
-        service.rows().during("time", (since, check.now + HOUR)),
+        service
+            .rows()
+            .during("time", TimeRange::new(since, check.now + HOUR)),
     );
-    Ok(!check.reader.select(&query, |_| Ok(())).await?.is_empty())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_lasting_slowness_of_the_true_p95_counts() {
-        // Each bucket has seconds, requests, and the time between its first and last request.
-        for (buckets, p95, is_slow) in [
-            ([(0.6, 97, 100), (1.1, 3, 100)], 0.6, false),
-            ([(0.6, 970, 100), (1.1, 30, 100)], 0.6, false),
-            ([(0.1, 10, 100), (3.0, 2, 100)], 3.0, false),
-            ([(0.1, 20, 100), (3.0, 8, 5)], 3.0, false),
-            ([(0.6, 94, 100), (1.1, 6, 100)], 1.1, true),
-        ] {
-            let bucket = |(seconds, requests, last)| Bucket {
-                seconds,
-                requests,
-                first: 0,
-                last,
-            };
-            let endpoint = Endpoint {
-                buckets: buckets.map(bucket).into(),
-                ..Endpoint::default()
-            };
-            assert_eq!(endpoint.p95(), Some(p95));
-            assert_eq!(
-                endpoint.slow_since(1.0, 120).is_some(),
-                is_slow,
-                "{buckets:?}"
-            );
-        }
-    }
+    let heartbeats = check.reader.select(&query, |_| Ok(())).await?;
+    Ok(!heartbeats.is_empty() || exported::has_exported(service, since, check).await?)
 }

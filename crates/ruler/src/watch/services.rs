@@ -1,47 +1,46 @@
 //! `ServiceDown`, `InstanceLost` and `CrashLoop`: follows the heartbeats of instances that push
-//! metrics, and the services behind a Collector's `prometheus` exporter.
+//! metrics. `exported` follows those behind a Collector's `prometheus` exporter.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::Arc;
+use std::collections::{BTreeMap, HashMap};
 
 use async_trait::async_trait;
 use bonghwa_alerting::{Alert, Labels, annotation, clip, rfc3339};
 use bonghwa_model::heartbeat;
-use bonghwa_timeseries::{Params, Value};
+
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::exported::Exported;
 use super::instance::{self, Instance, RESTART_WINDOW};
+use super::serving::{SETTLE, Serving, served_since};
 use super::{Check, Finding, Findings, Watcher};
-use crate::data::{Source, scalars};
-use crate::error::{Result, RulerError};
+use crate::MINUTE;
+use crate::data::scalars;
+use crate::error::Result;
 use crate::rows::Row;
 use crate::service::Service;
-use crate::{HOUR, MINUTE};
 
-const DOWN: &str = "ServiceDown";
+pub(super) const DOWN: &str = "ServiceDown";
 const LOST: &str = "InstanceLost";
-const CRASH_LOOP: &str = "CrashLoop";
+pub(super) const CRASH_LOOP: &str = "CrashLoop";
 
-const MIN_RESTARTS: usize = 3;
+pub(super) const MIN_RESTARTS: usize = 3;
 /// A service that served requests is back with its next one, or this long after its start.
 const START_WAIT: i64 = 5 * MINUTE;
-/// A heartbeat may become visible this long after its time.
-const SETTLE: i64 = 15_000;
 
 #[derive(Default)]
 pub(super) struct Services {
     /// Each instance with its service, by a hash of its resource.
     instances: HashMap<u64, (Service, Instance)>,
     read_at: Option<i64>,
-    /// Whether a service has served requests, and when that was checked.
-    serves: HashMap<Service, (bool, i64)>,
+    serving: Serving,
+    exported: Exported,
 }
 
 #[async_trait]
 impl Watcher for Services {
     async fn check(&mut self, check: &Check<'_>) -> Result<Findings> {
         let mut findings = Findings::default();
-        if self.read_heartbeats(check).await? || exported(check, &mut findings).await? {
+        if self.read_heartbeats(check).await? || self.exported.check(check, &mut findings).await? {
             return Ok(Findings::partial());
         }
 
@@ -49,8 +48,8 @@ impl Watcher for Services {
         for (service, instance) in self.instances.values() {
             services.entry(service).or_default().push(instance);
         }
-        self.serves
-            .retain(|service, _| services.contains_key(service));
+        self.serving
+            .retain(|service| services.contains_key(service));
 
         for (service, all) in &services {
             let mut watched = Watched {
@@ -58,7 +57,7 @@ impl Watcher for Services {
                 service,
                 all,
                 services: &services,
-                serves: &mut self.serves,
+                serving: &mut self.serving,
             };
             findings.alerts.extend(watched.down().await);
             findings.alerts.extend(watched.crash_loop().await);
@@ -133,7 +132,7 @@ fn identify(service: &str, resource: &Labels, first: i64) -> (Service, Instance)
 }
 
 /// An older ruler's alert names only the job, and stands for all services with that job.
-fn is_about(alert: &Alert, service: &Service) -> bool {
+pub(super) fn is_about(alert: &Alert, service: &Service) -> bool {
     let named = Service::of_labels(&alert.labels);
     let is_old = !alert.annotations.contains_key(annotation::BEGAN_AT);
     named == *service || is_old && named.job() == service.job()
@@ -146,7 +145,7 @@ struct Watched<'a> {
     all: &'a [&'a Instance],
     /// All services of the tenant, this one included.
     services: &'a BTreeMap<&'a Service, Vec<&'a Instance>>,
-    serves: &'a mut HashMap<Service, (bool, i64)>,
+    serving: &'a mut Serving,
 }
 
 impl<'a> Watched<'a> {
@@ -226,7 +225,7 @@ impl<'a> Watched<'a> {
         if started < alert.active_at || now - started >= START_WAIT || !self.has_served().await {
             return false;
         }
-        self.served_since(alert.active_at)
+        served_since(self.service, alert.active_at, self.check)
             .await
             .is_ok_and(|served| !served)
     }
@@ -276,9 +275,10 @@ impl<'a> Watched<'a> {
     }
 
     async fn crash_loop(&mut self) -> Option<Finding> {
-        let Check { locale, now, .. } = *self.check;
-        let line = instance::restarts(&self.silent(0), self.all, now);
-        let newest = line.last().filter(|_| line.len() >= MIN_RESTARTS)?;
+        let line = instance::restarts(&self.silent(0), self.all, self.check.now);
+        if line.len() < MIN_RESTARTS {
+            return None;
+        }
 
         // A job that runs again and again stops in order, and serves nobody. A server that recycles
         // its workers stops them in order too, while other instances go on.
@@ -291,61 +291,53 @@ impl<'a> Watched<'a> {
             return None;
         }
 
-        let count = line.len();
-        let window = locale.duration(RESTART_WINDOW);
-        let summary = locale.pick(
-            format!("{count} restarts in the last {window}, without a new version"),
-            format!("최근 {window}간 같은 버전으로 {count}회 재시작"),
-        );
-        let mut finding = Finding::new(CRASH_LOOP, self.labels(), count, newest.last(), summary);
-        finding
-            .annotations
-            .insert(annotation::INSTANCE.into(), newest.name.clone());
-        Some(finding)
+        crash_loop(&line, self.labels(), self.check)
     }
 
-    /// Returns whether the service took requests or messages lately. A batch job does not. If the
-    /// spans cannot be read, the answer is yes, so that no outage is missed.
     async fn has_served(&mut self) -> bool {
-        let now = self.check.now;
-        let newest = self
-            .all
-            .iter()
-            .map(|instance| instance.last())
-            .max()
-            .unwrap_or(0);
-        match self.serves.get(self.service) {
-            Some((true, _)) => return true,
-            Some((false, at)) if *at > newest + SETTLE || now - at < MINUTE => return false,
-            _ => {}
-        }
-        let Ok(serves) = self.served_since(now - 2 * HOUR).await else {
-            return true;
-        };
-        self.serves.insert(self.service.clone(), (serves, now));
-        serves
+        let heard_at = self.all.iter().map(|instance| instance.last()).max();
+        self.serving
+            .has_served(self.service, heard_at.unwrap_or(0), self.check)
+            .await
     }
+}
 
-    async fn served_since(&self, since: i64) -> Result<bool> {
-        let spans = self
-            .service
-            .rows()
-            .during("start_time", (since, self.check.now + MINUTE));
-        let query = format!(
-            "SELECT start_time FROM spans WHERE {spans} AND kind IN ('server', 'consumer') LIMIT 1"
+/// Returns the alert for a line of restarts.
+pub(super) fn crash_loop(line: &[&Instance], labels: Labels, check: &Check<'_>) -> Option<Finding> {
+    let newest = line.last()?;
+    let count = line.len();
+    let window = check.locale.duration(RESTART_WINDOW);
+    let summary = check.locale.pick(
+        format!("{count} restarts in the last {window}, without a new version"),
+        format!("최근 {window}간 같은 버전으로 {count}회 재시작"),
+    );
+    let mut finding = Finding::new(CRASH_LOOP, labels, count, newest.last(), summary);
+    finding
+        .annotations
+        .insert(annotation::INSTANCE.into(), newest.name.clone());
+    Some(finding)
+}
+
+pub(super) fn end_crash_loop(
+    alert: &Alert,
+    lives: bool,
+    check: &Check<'_>,
+    findings: &mut Findings,
+) {
+    let locale = check.locale;
+    if lives {
+        findings.end(
+            alert,
+            locale.pick("It keeps running", "안정적으로 실행 중").into(),
         );
-        Ok(!self
-            .check
-            .reader
-            .select(&query, |_| Ok(()))
-            .await?
-            .is_empty())
+    } else {
+        let summary = locale.pick("It does not start any more", "더 이상 시작되지 않습니다");
+        findings.close(alert, summary.into());
     }
 }
 
 /// Says how an alert ends, in case it does. `known` has the instances of its service.
 fn ending(alert: &Alert, known: &[&Instance], check: &Check<'_>, findings: &mut Findings) {
-    let locale = check.locale;
     let rule = alert.label("alertname");
     let is_forgotten = match rule {
         LOST => known
@@ -357,25 +349,12 @@ fn ending(alert: &Alert, known: &[&Instance], check: &Check<'_>, findings: &mut 
 
     match rule {
         _ if is_forgotten => never_came_back(alert, check, findings),
-        CRASH_LOOP if known.iter().any(lives) => {
-            findings.end(
-                alert,
-                locale.pick("It keeps running", "안정적으로 실행 중").into(),
-            );
-        }
-        CRASH_LOOP => {
-            findings.close(
-                alert,
-                locale
-                    .pick("It does not start any more", "더 이상 시작되지 않습니다")
-                    .into(),
-            );
-        }
+        CRASH_LOOP => end_crash_loop(alert, known.iter().any(lives), check, findings),
         _ => came_back(alert, check, findings),
     }
 }
 
-fn came_back(alert: &Alert, check: &Check<'_>, findings: &mut Findings) {
+pub(super) fn came_back(alert: &Alert, check: &Check<'_>, findings: &mut Findings) {
     let away = check.locale.duration(check.now - alert.began_at());
     let summary = check
         .locale
@@ -383,94 +362,11 @@ fn came_back(alert: &Alert, check: &Check<'_>, findings: &mut Findings) {
     findings.end(alert, summary);
 }
 
-fn never_came_back(alert: &Alert, check: &Check<'_>, findings: &mut Findings) {
+pub(super) fn never_came_back(alert: &Alert, check: &Check<'_>, findings: &mut Findings) {
     let away = check.locale.duration(check.now - alert.began_at());
     let summary = check.locale.pick(
         format!("It never came back. After {away}, Bonghwa stops watching it"),
-        format!("복구되지 않았습니다. {away}이 지나 감시를 중단합니다"),
+        format!("{away} 동안 복구되지 않아 감시를 중단합니다"),
     );
     findings.close(alert, summary);
-}
-
-/// Finds the services whose series a working Collector has dropped. Returns whether some data
-/// could not be reached.
-async fn exported(check: &Check<'_>, findings: &mut Findings) -> Result<bool> {
-    let active = check
-        .active_of(DOWN)
-        .filter(|alert| !alert.label("exported_job").is_empty());
-    let active = Vec::from_iter(active);
-    let Some(known) = exported_services(check, true).await? else {
-        return Ok(true);
-    };
-    if known.is_empty() && active.is_empty() {
-        return Ok(false);
-    }
-    let Some(present) = exported_services(check, false).await? else {
-        return Ok(true);
-    };
-
-    for service in known.difference(&present) {
-        if !active.iter().any(|alert| is_about(alert, service)) {
-            let mut labels = service.labels();
-            labels.insert("exported_job".into(), service.job());
-            let summary = check.locale.pick(
-                "The Collector has no metrics of it any more",
-                "컬렉터에 이 서비스의 메트릭이 더 이상 없습니다",
-            );
-            findings
-                .alerts
-                .push(Finding::new(DOWN, labels, 1, check.now, summary.into()));
-        }
-    }
-    for alert in active {
-        let is_in = |services: &BTreeSet<Service>| services.iter().any(|s| is_about(alert, s));
-        if is_in(&present) {
-            came_back(alert, check, findings);
-        } else if is_in(&known) || check.now - alert.active_at < HOUR {
-            // While the Collector itself is down, nothing is known about the service.
-            findings.alerts.push(Finding::keep(alert));
-        } else {
-            never_came_back(alert, check, findings);
-        }
-    }
-    Ok(false)
-}
-
-/// Returns the services that Collectors export now, or that working Collectors exported in the
-/// last hour. `None` means that the answer is partial.
-async fn exported_services(
-    check: &Check<'_>,
-    last_hour: bool,
-) -> Result<Option<BTreeSet<Service>>> {
-    let series = ["", &check.pack.metric_prefix].map(|prefix| {
-        let info = format!("{prefix}target_info{{exported_job!=\"\"}}");
-        match last_hour {
-            true => format!("last_over_time({info}[1h]) and on (job, instance) up == 1"),
-            false => info,
-        }
-    });
-    let query = format!(
-        "group by (exported_job, {}) ({})",
-        Service::promql_labels(),
-        series.join(" or ")
-    );
-    let query =
-        bonghwa_promql::Query::parse(&query).map_err(|e| RulerError::Rule(e.to_string()))?;
-
-    let query = Arc::new(query);
-    let answer = check
-        .reader
-        .promql(&query, Params::instant(check.now))
-        .await;
-    let (Value::Vector(samples), false) = answer.map_err(RulerError::Rule)? else {
-        return Ok(None);
-    };
-    let services = samples.iter().map(|sample| {
-        let labels = sample
-            .labels
-            .iter()
-            .map(|(name, value)| (name.into(), value.into()));
-        Service::of_labels(&labels.collect())
-    });
-    Ok(Some(services.collect()))
 }
