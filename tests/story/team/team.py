@@ -1,12 +1,14 @@
 """Builds, starts and calls the three services. The first argument of a script is its work folder."""
 
 import contextlib
+import functools
 import os
 import shutil
 import socket
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import urllib.error
 import urllib.request
@@ -26,7 +28,10 @@ def build(source, marker, release):
     text = (HERE / source).read_text()
     target = WORK / source
     target.parent.mkdir(parents=True, exist_ok=True)
-    target.write_text(text if release == "1.0.0" else text.replace("\n\n", f"\n\n{marker}\n\n"))
+    # Another instance may be reading the file.
+    draft = target.with_name(f"{threading.get_ident()}.draft")
+    draft.write_text(text if release == "1.0.0" else text.replace("\n\n", f"\n\n{marker}\n\n"))
+    draft.replace(target)
     return target
 
 
@@ -39,6 +44,7 @@ def install():
         subprocess.run(["mvn", "-q", "dependency:copy-dependencies"], cwd=WORK / "orders", check=True)
 
 
+@functools.cache
 def java(release):
     source = build("orders/src/main/java/orders/Orders.java", "// moved", release)
     target = WORK / "orders/target"
@@ -75,7 +81,7 @@ def running(arguments, service, release, endpoint, **more):
         "OTEL_NODE_RESOURCE_DETECTORS": "env,process,serviceinstance",
         "OTEL_PYTHON_LOGGING_AUTO_INSTRUMENTATION_ENABLED": "true",
     }
-    with (WORK / f"{service}.log").open("w") as log:
+    with (WORK / f"{service}.log").open("a") as log:
         process = subprocess.Popen(arguments, env=settings | more, cwd=WORK / "search", stdout=log, stderr=log)
     try:
         yield process
@@ -98,6 +104,7 @@ def postgres():
         subprocess.run(["pg_ctl", "-D", data, "-l", "log", "-o", options, "start"], check=True, **quiet)
         try:
             tables = "CREATE TABLE trades (type varchar(6)); CREATE TABLE users (name text UNIQUE)"
+            tables += "; CREATE TABLE delay AS SELECT 0.0 AS seconds"
             subprocess.run(["psql", url_of(port), "-c", tables], check=True, **quiet)
             yield port
         finally:

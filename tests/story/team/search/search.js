@@ -68,6 +68,23 @@ app.get("/shops/:shop/items", (request, response) => {
   }
   response.send("ok");
 });
+app.get("/spell", (request, response) => {
+  if (request.query.lang === "th") {
+    throw new RangeError("the dictionary is empty");
+  }
+  response.send("ok");
+});
+app.get("/price", (request, response) => response.sendStatus(request.query.currency === "JPY" ? 500 : 200));
+app.get("/browse", (request, response) => {
+  if (process.env.BROKEN) {
+    throw new Error("the cache refuses connections");
+  }
+  response.send("ok");
+});
+app.get("/popular", async (request, response) => {
+  await database.query("SELECT pg_sleep(seconds) FROM delay");
+  response.send("ok");
+});
 app.get("/wait", (request, response) => setTimeout(() => response.send("ok"), request.query.ms));
 app.use((err, request, response, next) => {
   log.error({ err }, "request failed");

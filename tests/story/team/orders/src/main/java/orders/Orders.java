@@ -46,6 +46,20 @@ public class Orders {
         return ResponseEntity.internalServerError().build();
     }
 
+    @GetMapping("/coupon")
+    String coupon() {
+        log.error("coupon {} has expired", System.nanoTime() % 100);
+        return "ok";
+    }
+
+    @GetMapping("/payments")
+    String payments() {
+        for (int payment = 0; payment < 20; payment++) {
+            log.error("payment database is unreachable");
+        }
+        return "ok";
+    }
+
     @GetMapping("/fault/{name}")
     String fault(@PathVariable("name") String name, @RequestParam("v") String value) throws Exception {
         switch (name) {
