@@ -314,10 +314,11 @@ async fn a_flood_of_kinds_overflows_and_another_service_gets_through() -> Result
 async fn a_huge_stack_with_a_cycle_and_ids_in_types_make_one_group_each() -> Result<()> {
     let world = World::new().await?;
     let mut server = watching(&world, "").await?;
-    let cause = "Caused by: a.LoopError: again\n\tat shop.A.b(A.java:1)\n\t... 9 more\n";
+    let cycle = "Caused by: a.LoopError: again\n\tat shop.A.b(A.java:1)\n\t... 9 more\n\
+                 Caused by: [CIRCULAR REFERENCE: a.FirstError: x]\n";
     let stack = format!(
-        "a.FirstError: x\n\tat shop.A.a(A.java:2)\n{}Caused by: [CIRCULAR REFERENCE: a.FirstError: x]",
-        cause.repeat(16_000)
+        "a.FirstError: x\n\tat shop.A.a(A.java:2)\n{}",
+        cycle.repeat(9_000)
     );
     ensure!(stack.len() > 1_000_000);
     let mut huge = record("huge", 0.0);

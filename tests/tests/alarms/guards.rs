@@ -112,6 +112,9 @@ async fn a_critical_alert_displaces_info_alerts() -> Result<()> {
     let add = server.url("/mimir/prometheus/config/v1/rules/n");
     for name in ["Minor", "Trivial"] {
         post(&add, &group(name, "info", 450)).await?;
+        // Rules that are evaluated at the same moment would both find the room empty.
+        let rule = format!("/api/v1/rules?exclude_alerts=true&rule_name[]={name}");
+        answers(&server.url(&rule), &[r#""lastEvaluation":"2"#]).await?;
     }
     answers(
         &server.url("/api/v1/rules?exclude_alerts=true"),
