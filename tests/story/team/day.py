@@ -293,19 +293,25 @@ def crash_loop():
 def processes_end():
     frozen, _ = start("billing", "frozen")
     deleted, _ = start("search", "deleted")
-    restarted, _ = start("billing", "restarted")
     time.sleep(14)
 
     told = scene("a process is frozen", "Service down", "\nfrozen")
     frozen.send_signal(signal.SIGSTOP)
     ended = scene("the only instance gets SIGTERM", "Service down", "\ndeleted", says=("shut down",))
     deleted.terminate()
+    told.wait()
+    ended.wait()
+
+
+def python_restarts():
+    old, _ = start("billing", "restarted")
+    # An instance that starts within two minutes of another one counts as its peer.
+    time.sleep(125)
     scene("Python restarts with an overlap", "\nrestarted", most=0)
     start("billing", "restarted")
     time.sleep(6)
-    restarted.terminate()
-    told.wait()
-    ended.wait()
+    old.terminate()
+    time.sleep(2 * SILENCE)
 
 
 def people_decide():
@@ -405,6 +411,7 @@ def day():
         in_turn(slow_for_a_reason, instances_end),
         slow_endpoint,
         people_decide,
+        python_restarts,
         requests_stop,
     )
     table_is_dropped()
