@@ -171,6 +171,10 @@ impl Member {
             return Ok(());
         };
         match identify(&known.address, options).await {
+            // The old address may be another name of this very process.
+            Ok(twin) if twin.incarnation != 0 && twin.incarnation == self.identity.incarnation => {
+                Ok(())
+            }
             Ok(twin) if twin.id == known.id => bail!(
                 "node {:?} is running at {}: this data directory is a copy of its, or the name is taken; use \
                  another --node-name with an empty data directory",

@@ -17,6 +17,11 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self' 'u
 /// Returns the routes. Redirects are relative, so that a proxy may add a path prefix.
 pub fn router() -> Router {
     Router::new()
+        .route("/", get(|| async { Redirect::temporary("ui/") }))
+        .route(
+            "/silences",
+            get(|| async { Redirect::temporary("ui/#/silences") }),
+        )
         .route("/ui", get(|| async { Redirect::temporary("ui/") }))
         .route("/ui/", get(|| async { file("index.html") }))
         .route(

@@ -1,4 +1,4 @@
-//! `cargo xtask ci`: the format, the lints and the API documentation.
+//! `cargo xtask ci`: the format, the lints, the API documentation and the console.
 
 use std::path::Path;
 use std::process::Command;
@@ -6,6 +6,7 @@ use std::process::Command;
 use anyhow::Result;
 
 use crate::cargo::{self, Profile};
+use crate::console;
 use crate::paths::root;
 use crate::progress::show;
 use crate::tools::{Tool, python};
@@ -21,6 +22,10 @@ pub enum Check {
     Clippy,
     /// rustdoc, with warnings denied
     Docs,
+    /// The console's types, lints and unit tests, and that its built files match its sources
+    Console,
+    /// The console in Chromium, against a real server
+    Browser,
 }
 
 /// Runs the checks, and stops at the first that fails.
@@ -31,6 +36,8 @@ pub fn run(checks: &[Check]) -> Result<()> {
             Check::Python => lint_python()?,
             Check::Clippy => clippy()?,
             Check::Docs => docs()?,
+            Check::Console => console::check()?,
+            Check::Browser => console::test_in_browser()?,
         }
     }
     Ok(())

@@ -6,6 +6,7 @@
 mod apt;
 mod cargo;
 mod checks;
+mod console;
 mod demo;
 mod dist;
 mod fuzz;

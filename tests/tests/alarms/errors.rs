@@ -25,9 +25,12 @@ pub(super) fn attributes(pairs: &[(&str, &str)]) -> Value {
 
 /// Returns the page of the firing alert that has this text.
 pub(super) async fn page_of(server: &Server, text: &str) -> Result<String> {
-    let home = answers(&server.url("/"), &["alerts/"]).await?;
-    for link in home.split('"').filter(|part| part.starts_with("alerts/")) {
-        let url = server.url(&format!("/{link}"));
+    let alerts = answers(&server.url("/api/v2/alerts"), &["fingerprint"]).await?;
+    for alert in serde_json::from_str::<Vec<Value>>(&alerts)? {
+        let url = server.url(&format!(
+            "/alerts/{}",
+            alert["id"].as_str().context("no id")?
+        ));
         if answers(&url, &[]).await?.contains(text) {
             return Ok(url);
         }

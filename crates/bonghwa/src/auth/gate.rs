@@ -148,6 +148,9 @@ impl Gate {
         let Some(needs) = routes::needs(request.uri().path()) else {
             return speaks.not_served(&request);
         };
+        if let Some(tenant) = tenant_of_websocket(&request) {
+            request.headers_mut().entry(TENANT).or_insert(tenant);
+        }
         if self.tenancy == Tenancy::Single
             && needs != Needs::Admin
             && let Some(tenants) = self.of_one_team(needs, &request)
@@ -186,6 +189,14 @@ impl Gate {
             None => next.run(request).await,
         }
     }
+}
+
+/// A browser cannot set headers on a WebSocket, so the parameter `tenant` stands in for one.
+fn tenant_of_websocket(request: &Request) -> Option<HeaderValue> {
+    request.headers().get(header::UPGRADE)?;
+    let mut parameters = url::form_urlencoded::parse(request.uri().query()?.as_bytes());
+    let (_, tenant) = parameters.find(|(name, _)| name == "tenant")?;
+    HeaderValue::from_str(&tenant).ok()
 }
 
 /// Returns a signal that completes when a request with these headers may no longer read.

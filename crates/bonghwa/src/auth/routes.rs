@@ -60,6 +60,8 @@ pub const ROUTES: &[(&str, Needs)] = &[
     ("/-/ready", Needs::Nothing),
     ("/version", Needs::Nothing),
     // The console's files hold no data.
+    ("/", Needs::Nothing),
+    ("/silences", Needs::Nothing),
     ("/ui", Needs::Nothing),
     ("/ui/", Needs::Nothing),
     ("/ui/{*path}", Needs::Nothing),
@@ -160,8 +162,6 @@ pub const ROUTES: &[(&str, Needs)] = &[
     ("/jaeger/api/traces", Needs::Read),
     ("/jaeger/api/traces/{id}", Needs::Read),
     ("/jaeger/api/dependencies", Needs::Read),
-    ("/", Needs::Alerts),
-    ("/silences", Needs::Alerts),
     ("/silences/{id}", Needs::Alerts),
     ("/api/v1/rules", Needs::Alerts),
     ("/api/v1/alerts", Needs::Alerts),
@@ -319,7 +319,7 @@ mod tests {
             ("/api/traces/", None),
             ("/api/traces/a/b", None),
             ("/admin", None),
-            ("/", Some(Needs::Alerts)),
+            ("/", Some(Needs::Nothing)),
             ("*", None),
             ("", None),
         ] {

@@ -135,6 +135,8 @@ fn selected(call: &Call) -> Result<Vec<(Value, Vec<Group>)>, Refusal> {
                 "labels": alert.labels,
                 "annotations": alert.annotations,
                 "fingerprint": fingerprint(alert),
+                // Alertmanager has no such field. The links of messages end with it.
+                "id": alert.id,
                 "startsAt": rfc3339(alert.starts_at()),
                 "updatedAt": rfc3339(alert.updated_at),
                 "endsAt": rfc3339(alert.ends_at.unwrap_or(call.now + 4 * MINUTE)),

@@ -55,7 +55,7 @@ pub fn router(api: Arc<Api>) -> Router {
     }
     router
         .with_state(api.clone())
-        .merge(pages::linked_pages(api))
+        .merge(pages::linked_pages(api).layer(axum::Extension(pages::HasConsole)))
 }
 
 pub(crate) type Routes = Router<Arc<Api>>;

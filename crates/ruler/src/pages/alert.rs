@@ -1,15 +1,15 @@
 //! The pages that show one alert, and let the user silence it or decide about its error.
 
-use axum::Form;
 use axum::extract::Path;
 use axum::extract::rejection::FormRejection;
 use axum::response::{IntoResponse, Redirect, Response};
+use axum::{Extension, Form};
 use bonghwa_alerting::{Alert, Labels, Muting, Silence, SilenceMatcher, Site, annotation, clip};
 use maud::{Markup, html};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{missing, page, runbook, service_name, state, telemetry};
+use super::{HasConsole, missing, page, runbook, service_name, state, telemetry};
 use crate::alert_key::{AlertKey, RaisedBy};
 use crate::api::{self, Answer, Call, Refusal, silences};
 use crate::errors::{ErrorGroup, GROUP_LABEL, State};
@@ -52,7 +52,11 @@ fn error_group(call: &Call, key: &str, alert: &Alert) -> Option<ErrorGroup> {
     )
 }
 
-pub(super) async fn show(call: Call, Path(id): Path<String>) -> Response {
+pub(super) async fn show(
+    call: Call,
+    Path(id): Path<String>,
+    console: Option<Extension<HasConsole>>,
+) -> Response {
     let locale = call.api.site.locale;
     let Some((key, alert)) = find(&call, &id) else {
         return missing(locale);
@@ -90,6 +94,9 @@ pub(super) async fn show(call: Call, Path(id): Path<String>) -> Response {
     let body = html! {
         (heading(&call, &alert))
         @for cause in alert.annotation(annotation::CAUSE).lines() { p.cause { b { (locale.likely_cause()) } " " (cause) } }
+        @if console.is_some() {
+            a.button href={ "../ui/#/alerts/" (id) "?tenant=" (tenant_in_url(key)) } { (locale.pick("Investigate", "원인 살펴보기")) }
+        }
         @if let Some(until) = until.map(|until| locale.time(until, call.now)) {
             p { "🔕 " (locale.pick(format!("Silenced until {until}"), format!("{until}까지 알림 꺼짐"))) }
         } @else if !alert.is_resolved(call.now) {
@@ -104,6 +111,10 @@ pub(super) async fn show(call: Call, Path(id): Path<String>) -> Response {
         section { (runbook(alert.label("alertname"), locale).unwrap_or_default()) }
     };
     page(locale, alert.title(), body)
+}
+
+fn tenant_in_url(key: &str) -> String {
+    url::form_urlencoded::byte_serialize(tenant_of(key).as_str().as_bytes()).collect()
 }
 
 fn heading(call: &Call, alert: &Alert) -> Markup {

@@ -4,20 +4,19 @@
 mod alert;
 mod errors;
 mod instance;
-mod overview;
 mod telemetry;
 
 use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::Path;
-use axum::response::{Html, IntoResponse, Response};
+use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::{get, post};
 use bonghwa_alerting::{Alert, Locale};
 use http::{StatusCode, header};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
-use crate::api::{Api, Call, Routes};
+use crate::api::{Answer, Api, Call, Routes};
 use crate::service::Service;
 
 /// Returns the pages that messages link to. They need no credentials, and they may have a listener
@@ -34,12 +33,18 @@ pub fn linked_pages(api: Arc<Api>) -> Router {
     routes.with_state(api)
 }
 
-/// Returns the pages that show a whole tenant.
+/// Marks the requests to a listener that also serves the console.
+#[derive(Clone, Copy)]
+pub(crate) struct HasConsole;
+
+/// Returns the route with which a form ends a silence.
 pub(crate) fn routes() -> Routes {
-    Routes::new()
-        .route("/", get(overview::home))
-        .route("/silences", get(overview::silences))
-        .route("/silences/{id}", post(overview::end))
+    Routes::new().route("/silences/{id}", post(end_silence))
+}
+
+async fn end_silence(call: Call, id: Path<String>) -> Answer {
+    crate::api::silences::delete(call, id).await?;
+    Ok(Redirect::to("../silences").into_response())
 }
 
 fn page(locale: Locale, title: &str, body: Markup) -> Response {
