@@ -1,6 +1,9 @@
 """Services: each with a Resource, providers and exporters of its own, as if it were a process."""
 
 import contextlib
+import dataclasses
+import os
+import traceback
 
 from opentelemetry import propagate, trace
 from opentelemetry._logs import LogRecord, SeverityNumber
@@ -13,7 +16,7 @@ from opentelemetry.exporter.otlp.proto.http import trace_exporter as http_traces
 from opentelemetry.sdk._logs import LoggerProvider
 from opentelemetry.sdk._logs.export import BatchLogRecordProcessor
 from opentelemetry.sdk.metrics import MeterProvider
-from opentelemetry.sdk.metrics.export import PeriodicExportingMetricReader
+from opentelemetry.sdk.metrics.export import InMemoryMetricReader
 from opentelemetry.sdk.resources import Resource
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import BatchSpanProcessor
@@ -34,6 +37,16 @@ QUEUE = 50_000
 
 class ShopError(Exception):
     """A request that the shop could not serve."""
+
+    def __init__(self, message, exception=None):
+        super().__init__(message)
+        # The `exception.*` attributes that an agent of the service's language would report.
+        self.exception = exception
+
+    def attributes(self):
+        """The exception as a span records it. Its stack shows no directory of this machine."""
+        stack = "".join(traceback.format_exception(self)).replace(os.path.dirname(__file__), "/shop")
+        return self.exception or {"exception.stacktrace": stack}
 
 
 class Clock:
@@ -61,13 +74,16 @@ class Service:
             }
         )
         self.name = name
+        self.version = version
         self.runs_with = (language, pods, exporters)
         self.tracers = TracerProvider(resource=resource)
         self.tracers.add_span_processor(BatchSpanProcessor(exporters["traces"](), max_queue_size=QUEUE))
         self.loggers = LoggerProvider(resource=resource)
         self.loggers.add_log_record_processor(BatchLogRecordProcessor(exporters["logs"](), max_queue_size=QUEUE))
-        reader = PeriodicExportingMetricReader(exporters["metrics"](), export_interval_millis=3_600_000)
-        self.meters = MeterProvider([reader], resource)
+        self.metric_reader = InMemoryMetricReader()
+        self.metric_exporter = exporters["metrics"]()
+        self.meters = MeterProvider([self.metric_reader], resource)
+        self.started_ns = None
         self.tracer = self.tracers.get_tracer("shop", version)
         self.logger = self.loggers.get_logger("shop", version)
         meter = self.meters.get_meter("shop", version)
@@ -85,7 +101,7 @@ class Service:
             try:
                 yield span
             except ShopError as error:
-                span.record_exception(error, timestamp=clock.ns)
+                span.record_exception(error, error.attributes(), timestamp=clock.ns)
                 span.set_status(Status(StatusCode.ERROR, str(error)))
                 raise
             finally:
@@ -137,6 +153,18 @@ class Service:
             finally:
                 clock.pass_ms(network_ms)
 
+    def report_metrics(self, clock):
+        """Sends a sample of every metric, at the clock's time. The SDK itself knows only the present."""
+        data = self.metric_reader.get_metrics_data()
+        if data is None:
+            return
+        self.started_ns = self.started_ns or clock.ns - 10**9
+        times = {"start_time_unix_nano": self.started_ns, "time_unix_nano": clock.ns}
+        for scope in data.resource_metrics[0].scope_metrics:
+            for metric in scope.metrics:
+                metric.data.data_points[:] = [dataclasses.replace(point, **times) for point in metric.data.data_points]
+        self.metric_exporter.export(data)
+
     def providers(self):
         return (self.tracers, self.loggers, self.meters)
 
@@ -169,12 +197,11 @@ class Shop:
             provider.shutdown()
         self.services[name] = Service(name, version, *self[name].runs_with)
 
-    def report_metrics(self):
-        """A sample of every metric, now."""
+    def report_metrics(self, clock):
         for service in self.services.values():
-            service.meters.force_flush()
+            service.report_metrics(clock)
 
-    def report_everything(self):
+    def report_spans_and_logs(self):
         for service in self.services.values():
             for provider in service.providers():
                 provider.force_flush()

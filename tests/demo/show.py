@@ -78,7 +78,7 @@ class Chat:
                 print("  (no message)")
                 return False
         print("\n".join("  " + line for line in message.splitlines()))
-        print(f"\n# Alerts and services in a browser: {api.url}/", flush=True)
+        print(f"\n# Follow the alarm to its trace in the console: {api.url}/ui/", flush=True)
         return True
 
 

@@ -10,6 +10,17 @@ from service import Clock, ShopError
 PRODUCTS = {"kettle": 39.0, "lantern": 24.5, "ribbon": 3.2, "flag": 12.0, "drum": 189.0}
 SCARCE = "drum"
 CARDS = {"visa": 0.02, "mastercard": 0.03, "amex": 0.15}
+# This release asks a slow fraud check about each charge, and fails for one kind of card.
+BAD_PAYMENT_VERSION = "5.1.0"
+NO_RISK_SCORE = {
+    "exception.type": "java.lang.NullPointerException",
+    "exception.message": "the risk score is null",
+    "exception.stacktrace": """java.lang.NullPointerException: the risk score is null
+\tat shop.payment.FraudCheck.verdict(FraudCheck.java:58)
+\tat shop.payment.Charges.charge(Charges.java:112)
+\tat shop.payment.ChargeController.post(ChargeController.java:41)
+\tat org.springframework.web.servlet.FrameworkServlet.service(FrameworkServlet.java:885)""",
+}
 
 
 class Traffic:
@@ -108,11 +119,21 @@ class Traffic:
             self.stock[product] = self.stock[product] - count if self.stock[product] > count else 200
             inventory.stock.set(self.stock[product], {"product.id": product})
 
+    def _check_fraud(self, clock, card):
+        payment = self.shop["payment"]
+        with payment.span(clock, "POST", SpanKind.CLIENT, **{"server.address": "fraud-check"}):
+            clock.pass_ms(self._ms(900))
+        if card == "mastercard":
+            payment.log(clock, "ERROR", "the fraud check failed", **NO_RISK_SCORE)
+            raise ShopError("the risk score is null", NO_RISK_SCORE)
+
     def _charge(self, clock, order, amount):
         checkout, payment = self.shop["checkout"], self.shop["payment"]
         card = self.random.choice(list(CARDS))
         with checkout.call(clock, payment, "POST", "/charges", self._ms(1)) as span:
             span.set_attributes({"payment.card": card, "payment.amount": amount, "order.id": order})
+            if payment.version == BAD_PAYMENT_VERSION:
+                self._check_fraud(clock, card)
             if self.random.random() < 0.06:
                 # The bank takes its time, and the first try is given up.
                 payment.log(clock, "WARN", "the bank is slow, trying again", **{"order.id": order, "attempt": 1})
