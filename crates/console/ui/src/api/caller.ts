@@ -1,0 +1,31 @@
+// Who is signed in, and what they may do. The server enforces it; the console only hides actions.
+import { createStore } from '~/state/store';
+import { defaultTenant, requestJson } from './client';
+
+export type Permission = 'read' | 'write' | 'alerts' | 'admin';
+
+export interface Caller {
+  authentication: boolean;
+  caller: string | null;
+  tenants: string[] | 'all';
+  permissions: Permission[];
+}
+
+export const caller = createStore<Caller | undefined>(undefined);
+
+export async function loadCaller(): Promise<Caller> {
+  const found = await requestJson<Caller>({}, 'api/v1/whoami');
+  defaultTenant.set(found.tenants === 'all' ? '' : (found.tenants[0] ?? ''));
+  caller.set(found);
+  return found;
+}
+
+export function may(permission: Permission): boolean {
+  const known = caller.get();
+  return !known?.authentication || known.permissions.includes(permission);
+}
+
+/** `/ring` and `/metrics` name all tenants and nodes. */
+export function maySeeCluster(): boolean {
+  return may('admin') || (may('read') && caller.get()?.tenants === 'all');
+}

@@ -1,0 +1,42 @@
+// Time series, as all four languages return them.
+
+export type Labels = Record<string, string>;
+
+/** Unix milliseconds, and a value. */
+export type Point = [time: number, value: number];
+
+export interface Series {
+  labels: Labels;
+  points: Point[];
+}
+
+type Sample = [seconds: number, value: string];
+
+/** The `data` of an answer from Prometheus' or Loki's API. */
+export type SeriesData =
+  | {
+      resultType: 'matrix' | 'vector';
+      result: { metric: Labels; values?: Sample[]; value?: Sample }[];
+    }
+  | { resultType: 'scalar' | 'string'; result: Sample };
+
+export function readSeries(data: SeriesData): Series[] {
+  if (data.resultType === 'matrix' || data.resultType === 'vector') {
+    return data.result.map(({ metric, values, value }) => ({
+      labels: metric,
+      points: (values ?? (value ? [value] : [])).map(readSample),
+    }));
+  }
+  return [{ labels: {}, points: [readSample(data.result as Sample)] }];
+}
+
+export function seriesName({ __name__: name = '', ...labels }: Labels): string {
+  const entries = Object.entries(labels);
+  if (entries.length === 0) return name || 'value';
+  if (entries.length === 1 && !name) return entries[0]![1];
+  return `${name}{${entries.map(([key, value]) => `${key}="${value}"`).join(', ')}}`;
+}
+
+function readSample([seconds, value]: Sample): Point {
+  return [Math.round(seconds * 1000), Number(value.replace('Inf', 'Infinity'))];
+}

@@ -1,0 +1,82 @@
+import { Button } from '@mantine/core';
+import { useState } from 'react';
+import { useAnswer } from '~/api/answer';
+import { maySeeCluster } from '~/api/caller';
+import { nodeCounters } from '~/api/cluster';
+import { Card } from '~/components/Card';
+import { Note } from '~/components/Loaded';
+import { PageHead } from '~/components/PageHead';
+import { Tabs } from '~/components/Tabs';
+import { t } from '~/state/language';
+import { pageLink } from '~/state/route';
+import { AlertList, useAlerts } from './AlertList';
+import { History } from './History';
+import { Rules } from './Rules';
+import { Silences } from './Silences';
+
+const VIEWS = { alerts: Firing, history: History, rules: Rules, silences: Silences };
+
+export function AlertsPage({ tab }: { tab: keyof typeof VIEWS }) {
+  const titles = {
+    alerts: t('Firing', '발생 중'),
+    history: t('History', '이력'),
+    rules: t('Rules', '규칙'),
+    silences: t('Silences', '알림 끄기'),
+  };
+  const View = VIEWS[tab];
+  return (
+    <>
+      <PageHead title={t('Alerts', '알림')}>
+        <Button component="a" href={pageLink(['explore'])}>
+          {t('New rule from a query', '쿼리로 새 규칙 만들기')}
+        </Button>
+      </PageHead>
+      <Tabs
+        label={t('Alerts', '알림')}
+        current={tab}
+        tabs={Object.entries(titles).map(([id, title]) => ({ id, title, link: pageLink([id]) }))}
+      />
+      <View />
+    </>
+  );
+}
+
+function Firing() {
+  const alerts = useAlerts();
+  const [limit, setLimit] = useState(100);
+  return (
+    <>
+      <DeliveryFailures />
+      <Card title={t('Firing alerts', '발생 중인 알림')}>
+        <AlertList answer={alerts} limit={limit} />
+        {(alerts.data?.value.length ?? 0) > limit && (
+          <Button m={8} onClick={() => setLimit(limit * 4)}>
+            {t('Show more', '더 보기')}
+          </Button>
+        )}
+      </Card>
+    </>
+  );
+}
+
+function DeliveryFailures() {
+  const counters =
+    useAnswer(['counters'], nodeCounters, { enabled: maySeeCluster() }).data?.value ?? [];
+  const failures = counters.filter(
+    ({ name, labels, value }) =>
+      name === 'bonghwa_ruler_notifications_total' && labels.outcome !== 'sent' && value > 0,
+  );
+  if (failures.length === 0) return null;
+
+  const list = failures
+    .map(({ labels, value }) => `${labels.integration} × ${value} (${labels.outcome})`)
+    .join(', ');
+  return (
+    <Note>
+      {t(
+        `Deliveries that failed since this node started: ${list}`,
+        `이 노드가 시작된 뒤 실패한 전송: ${list}`,
+      )}
+    </Note>
+  );
+}

@@ -1,0 +1,75 @@
+import { Button, NativeSelect, Textarea, TextInput } from '@mantine/core';
+import { useState } from 'react';
+import { createSilence } from '~/api/alerts';
+import { useChange } from '~/api/answer';
+import { caller } from '~/api/caller';
+import type { Labels } from '~/api/series';
+import { Failure } from '~/components/Loaded';
+import { Dialog } from '~/components/overlays';
+import { t } from '~/state/language';
+import { HOUR } from '~/state/range';
+import { parseMatchers, printMatcher } from './matchers';
+
+export function SilenceDialog({ labels, onClose }: { labels: Labels; onClose: () => void }) {
+  const [matchers, setMatchers] = useState(
+    Object.entries(labels)
+      .map(([name, value]) => printMatcher({ name, value, isRegex: false }))
+      .join('\n'),
+  );
+  const [hours, setHours] = useState('1');
+  const [comment, setComment] = useState('');
+
+  const create = useChange(
+    async () =>
+      createSilence({
+        matchers: parseMatchers(matchers),
+        startsAt: new Date().toISOString(),
+        endsAt: new Date(Date.now() + Number(hours) * HOUR).toISOString(),
+        createdBy: caller.get()?.caller ?? 'console',
+        comment: comment || t('Silenced in the console', '콘솔에서 알림을 껐습니다'),
+      }),
+    ['alerts', 'silences'],
+  );
+
+  const durations = [
+    { value: '1', label: t('1 hour', '1시간') },
+    { value: '4', label: t('4 hours', '4시간') },
+    { value: '24', label: t('1 day', '1일') },
+    { value: '168', label: t('1 week', '1주') },
+  ];
+  return (
+    <Dialog title={t('Silence alerts', '알림 끄기')} onClose={onClose}>
+      <Textarea
+        label={t('Alerts with these labels', '다음 레이블을 가진 알림')}
+        description={t(
+          'One a line. Remove a line to silence more.',
+          '한 줄에 하나씩 씁니다. 줄을 지우면 범위가 넓어집니다.',
+        )}
+        placeholder={'service="orders"'}
+        rows={6}
+        classNames={{ input: 'mono' }}
+        value={matchers}
+        onChange={(event) => setMatchers(event.currentTarget.value)}
+      />
+      <NativeSelect
+        label={t('For', '기간')}
+        data={durations}
+        value={hours}
+        onChange={(event) => setHours(event.currentTarget.value)}
+      />
+      <TextInput
+        label={t('Reason', '이유')}
+        value={comment}
+        onChange={(event) => setComment(event.currentTarget.value)}
+      />
+      <Failure error={create.error} />
+      <Button
+        variant="filled"
+        loading={create.isPending}
+        onClick={() => create.mutate(undefined, { onSuccess: onClose })}
+      >
+        {t('Start the silence', '알림 끄기 시작')}
+      </Button>
+    </Dialog>
+  );
+}

@@ -1,0 +1,62 @@
+// The values that a rule would have seen.
+import type { Call } from '~/api/client';
+import type { Series } from '~/api/series';
+import { columnRoles, rowSeries, type ColumnRoles } from '~/query/rowSeries';
+import { runQuery, type Query } from '~/query/run';
+import { t } from '~/state/language';
+import { MINUTE, stepFor, type Range } from '~/state/range';
+import { valueColumn, WINDOW } from './rule';
+
+export interface History {
+  series: Series[];
+  range: Range;
+  step: number;
+  columns?: ColumnRoles;
+}
+
+const MAX_STEPS = 2100;
+
+export async function loadHistory(call: Call, query: Query, range: Range): Promise<History> {
+  // In these two languages a step is also the window, which must be that of the rule.
+  const step =
+    query.language === 'sql' || query.language === 'traceql'
+      ? WINDOW
+      : Math.max(MINUTE, stepFor(range, MAX_STEPS));
+  const hasHistory = query.language !== 'sql' || query.text.includes('$__timeGroup');
+  if (!hasHistory) {
+    call.notes?.push(
+      t(
+        'This shows only the present. To try SQL on history, group by $__timeGroup(time) and filter by $__timeFilter(time).',
+        '현재 값만 표시합니다. SQL을 과거 데이터로 시험하려면 $__timeGroup(time)으로 묶고 $__timeFilter(time)로 거르세요.',
+      ),
+    );
+  }
+
+  const result = await runQuery(
+    call,
+    query,
+    hasHistory ? range : { from: range.to - WINDOW, to: range.to },
+    step,
+  );
+  if (result.kind !== 'rows')
+    return { series: result.kind === 'series' ? result.series : [], range, step };
+
+  // A rule's labels are the columns of its rows, so an example row is needed even if all is quiet.
+  const example =
+    result.rows.length > 0 || hasHistory ? result : await runQuery(call, query, range, step);
+  const columns = columnRoles(example.kind === 'rows' ? example.rows : []);
+  if (columns.values.length === 0) {
+    throw new Error(
+      t(
+        'A rule needs rows with a number, such as count(*) AS value. This query gave none.',
+        '규칙에는 count(*) AS value 같은 숫자 열이 있는 행이 필요합니다. 이 쿼리에는 없습니다.',
+      ),
+    );
+  }
+  return {
+    series: rowSeries(result.rows, { ...columns, values: [valueColumn(columns)] }, range.to),
+    range,
+    step,
+    columns,
+  };
+}

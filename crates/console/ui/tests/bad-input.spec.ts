@@ -1,0 +1,75 @@
+import { button, card, expect, link, loaded, open, test } from './console';
+import { startProxy } from './stack/proxy';
+import { startServer } from './stack/server';
+import { api, attributes, nanos, resource, sendLogs } from './stack/telemetry';
+
+test('an empty server leads to Send data, which sees the first line arrive', async ({ page }) => {
+  await open(page, '', { tenant: 'new' });
+  await page.getByRole('main').getByRole('link', { name: 'Send data' }).click();
+  await expect(page.getByText(/ENDPOINT=http:.*\/tools\/bonghwa/)).toBeVisible();
+  await expect(card(page, 'Logs')).toContainText('Waiting');
+  await sendLogs('first', ['hello'], 'new');
+  await expect(card(page, 'Logs')).toContainText('first');
+});
+
+test('names with quotes and markup stay text, and a line of 256 KiB opens', async ({ page }) => {
+  const service = `it's "<b>/\\ 주문 #?%`;
+  await sendLogs(service, [`a.b* "${'x'.repeat(256 * 1024)}`], 'odd');
+  await open(page, '', { tenant: 'odd' });
+  await link(page, service).click();
+  await expect(page.getByRole('heading', { level: 1 })).toHaveText(service);
+  await loaded(page);
+  await page.getByRole('main').getByRole('link', { name: 'Logs', exact: true }).click();
+  await page.getByRole('textbox', { name: 'Search the logs' }).fill('a.b* "xx');
+  await button(page, 'Search').click();
+  await loaded(page);
+  await page.locator('.log-row').click();
+  await expect(page.getByRole('dialog')).toContainText('Only the start is shown');
+});
+
+test('1,000 services and 10,000 series are cut, and the page says so', async ({ page }) => {
+  const timeUnixNano = nanos(Date.now() - 60_000);
+  const resourceLogs = Array.from({ length: 1000 }, (_, at) => ({ resource: resource(`service-${at}`), scopeLogs: [{ logRecords: [{ timeUnixNano }] }] }));
+  await api('/v1/logs', { resourceLogs }, 'many');
+  await open(page, '', { tenant: 'many' });
+  await expect(button(page, 'Show more (950 hidden)')).toBeVisible();
+  await page.getByLabel('Find a service').fill('service-999');
+  await expect(link(page, 'service-999')).toBeVisible();
+
+  const dataPoints = Array.from({ length: 10_000 }, (_, at) => ({ timeUnixNano, asDouble: at, attributes: attributes({ id: String(at) }) }));
+  await api('/v1/metrics', { resourceMetrics: [{ scopeMetrics: [{ metrics: [{ name: 'wide', gauge: { dataPoints } }] }] }] }, 'many');
+  await open(page, 'explore', { tenant: 'many', q: 'wide' });
+  await expect(page.getByText('Only 100 of 10,000 series are drawn')).toBeVisible();
+});
+
+test('typed text outlives a lost sign-in and a server that goes away', async ({ page }) => {
+  const callers = 'callers: [{ name: reader, token: secret-of-the-reader, tenants: [shop], rights: [read] }]';
+  const server = await startServer({ BONGHWA_AUTH__ENABLED: 'true' }, { BONGHWA_AUTH__FILE: callers });
+  const proxy = await startProxy(server.url);
+  const signIn = (token: string) => page.setExtraHTTPHeaders({ authorization: `Bearer ${token}` });
+  const editor = page.getByRole('textbox', { name: 'PromQL query' });
+  try {
+    await signIn('secret-of-the-reader');
+    await page.goto(`${proxy.consoleUrl}#/explore`);
+    await editor.fill('vector(1)');
+    await expect(page.getByRole('banner')).toContainText('shop');
+    await expect(button(page, 'Add to a dashboard')).toHaveCount(0);
+
+    await signIn('expired');
+    await button(page, 'Run').click();
+    await expect(page.getByText('your sign-in has ended')).toBeVisible();
+    await signIn('secret-of-the-reader');
+    await expect(page.getByRole('heading', { name: '1 result' })).toBeVisible();
+
+    await editor.fill('vector(2)');
+    await page.reload();
+    await expect(editor).toHaveText('vector(2)');
+    await server.stop();
+    await button(page, 'Run').click();
+    await expect(page.getByText('The server cannot be reached')).toBeVisible();
+    await expect(editor).toHaveText('vector(2)');
+  } finally {
+    proxy.stop();
+    await server.stop();
+  }
+});
