@@ -2,7 +2,8 @@ import { defineConfig } from '@playwright/test';
 
 // The timeouts only end a test that hangs. They allow for an unoptimised server on a busy machine.
 export default defineConfig({
-  globalSetup: './tests/stack/setup.ts',
+  // The benchmark starts its own server, and must not share the CPU with another.
+  globalSetup: process.argv.includes('--project=bench') ? undefined : './tests/stack/setup.ts',
   workers: 1,
   retries: 0,
   timeout: 180_000,
@@ -10,7 +11,10 @@ export default defineConfig({
   forbidOnly: true,
   reporter: 'list',
   use: {
-    launchOptions: { executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium', args: ['--disable-gpu'] },
+    launchOptions: {
+      executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium',
+      args: ['--disable-gpu'],
+    },
     contextOptions: { reducedMotion: 'reduce' },
     actionTimeout: 45_000,
     viewport: { width: 1440, height: 900 },

@@ -9,7 +9,9 @@ async function followAlarm(page: Page, activate: (target: Locator) => Promise<vo
   await expect(page.getByRole('heading', { name: 'Likely cause' })).toBeInViewport();
   await activate(link(page, 'Open cart'));
   await activate(link(page, 'POST /cart/{user}/items'));
-  await activate(card(page, 'Traces').getByRole('row').filter({ hasText: 'no price' }).first().getByRole('link'));
+  await activate(
+    card(page, 'Traces').getByRole('row').filter({ hasText: 'no price' }).first().getByRole('link'),
+  );
 
   await expect(card(page, 'Selected span')).toContainText('POST /cart/{user}/items');
   await expect(card(page, 'Selected span')).toContainText('flag');
@@ -37,7 +39,9 @@ test('the keyboard alone leads to the failing span', async ({ page }) => {
 });
 
 test("the id in a message's link opens the alert", async ({ page }) => {
-  const [alert] = await api<{ generatorURL: string }[]>('/api/v2/alerts?filter=service="cart"&filter=alertname="ErrorLogs"');
+  const [alert] = await api<{ generatorURL: string }[]>(
+    '/api/v2/alerts?filter=service="cart"&filter=alertname="ErrorLogs"',
+  );
   await open(page, `alerts/${alert!.generatorURL.split('/').at(-1)}`);
   await expect(page.getByRole('heading', { name: 'Error logs: cart' })).toBeVisible();
 

@@ -3,12 +3,38 @@ import { button, card, checkAccessibility, expect, link, loaded, open, test } fr
 import { api } from './stack/telemetry';
 
 const LANGUAGES = [
-  { lang: 'promql', typed: 'shop_rev', completed: 'shop_revenue_EUR_total', valid: 'sum(shop_stock)', wrong: 'sum(up) foo', marked: 'foo' },
-  { lang: 'logql', typed: '{service_name="pay', completed: 'payment', valid: '{service_name="cart"} |= "price"', wrong: '{a="한글"} |= foo', marked: 'foo' },
-  { lang: 'traceql', typed: '{ span.payment.ca', completed: 'span.payment.card', valid: '{ status = error }', wrong: '{ foo = 1 }', marked: 'foo' },
   {
-    lang: 'sql', typed: 'SELECT severity_nu', completed: 'severity_number', wrong: 'SELECT body\nFROM logs foo bar', marked: 'bar',
-    valid: 'SELECT $__timeGroup(time) AS step, service_name, count(*) AS n FROM logs WHERE $__timeFilter(time) GROUP BY 1, 2',
+    lang: 'promql',
+    typed: 'shop_rev',
+    completed: 'shop_revenue_EUR_total',
+    valid: 'sum(shop_stock)',
+    wrong: 'sum(up) foo',
+    marked: 'foo',
+  },
+  {
+    lang: 'logql',
+    typed: '{service_name="pay',
+    completed: 'payment',
+    valid: '{service_name="cart"} |= "price"',
+    wrong: '{a="한글"} |= foo',
+    marked: 'foo',
+  },
+  {
+    lang: 'traceql',
+    typed: '{ span.payment.ca',
+    completed: 'span.payment.card',
+    valid: '{ status = error }',
+    wrong: '{ foo = 1 }',
+    marked: 'foo',
+  },
+  {
+    lang: 'sql',
+    typed: 'SELECT severity_nu',
+    completed: 'severity_number',
+    wrong: 'SELECT body\nFROM logs foo bar',
+    marked: 'bar',
+    valid:
+      'SELECT $__timeGroup(time) AS step, service_name, count(*) AS n FROM logs WHERE $__timeFilter(time) GROUP BY 1, 2',
   },
 ];
 
@@ -38,7 +64,9 @@ for (const { lang, typed, completed, valid, wrong, marked } of LANGUAGES) {
     await page.getByRole('textbox', { name: 'Name' }).fill(`Tried_${lang}`);
     await button(page, 'Save the rule').click();
     await expect(link(page, `Tried_${lang}`)).toBeVisible();
-    const { data } = await api<{ data: { groups: { rules: { query: string }[] }[] } }>(`/api/v1/rules?rule_group[]=Tried_${lang}`);
+    const { data } = await api<{ data: { groups: { rules: { query: string }[] }[] } }>(
+      `/api/v1/rules?rule_group[]=Tried_${lang}`,
+    );
 
     // The saved expression must run, and not only parse.
     await open(page, 'explore', { lang, q: data.groups[0]!.rules[0]!.query });
@@ -53,7 +81,10 @@ for (const { lang, typed, completed, valid, wrong, marked } of LANGUAGES) {
 
 test('a silenced alert looks silenced, until the silence is ended', async ({ page }) => {
   await open(page, 'alerts');
-  await page.getByRole('link', { name: /Error logs checkout/ }).first().click();
+  await page
+    .getByRole('link', { name: /Error logs checkout/ })
+    .first()
+    .click();
   await button(page, 'Silence').click();
   await checkAccessibility(page);
   await button(page, 'Start the silence').click();
@@ -61,4 +92,12 @@ test('a silenced alert looks silenced, until the silence is ended', async ({ pag
   await link(page, 'Show the silence').click();
   await button(page, 'End now').click();
   await expect(page.getByText('No alert is silenced.')).toBeVisible();
+});
+
+test('SQL that has never found a row still becomes a rule', async ({ page }) => {
+  const q =
+    "SELECT service_name, count(*) AS n FROM logs WHERE $__timeFilter(time) AND body = 'never' GROUP BY 1";
+  await open(page, 'rules/new', { lang: 'sql', q });
+  await expect(card(page, 'Tried on history')).toContainText('This shows only the present');
+  await expect(card(page, 'As a rule file')).toContainText('"n" AS value');
 });

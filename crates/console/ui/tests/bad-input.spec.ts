@@ -1,7 +1,9 @@
-import { button, card, expect, link, loaded, open, test } from './console';
+import { button, card, expect, link, loaded, open, test, withOwnServer } from './console';
 import { startProxy } from './stack/proxy';
 import { startServer } from './stack/server';
 import { api, attributes, nanos, resource, sendLogs } from './stack/telemetry';
+
+withOwnServer();
 
 test('an empty server leads to Send data, which sees the first line arrive', async ({ page }) => {
   await open(page, '', { tenant: 'new' });
@@ -29,22 +31,39 @@ test('names with quotes and markup stay text, and a line of 256 KiB opens', asyn
 
 test('1,000 services and 10,000 series are cut, and the page says so', async ({ page }) => {
   const timeUnixNano = nanos(Date.now() - 60_000);
-  const resourceLogs = Array.from({ length: 1000 }, (_, at) => ({ resource: resource(`service-${at}`), scopeLogs: [{ logRecords: [{ timeUnixNano }] }] }));
+  const resourceLogs = Array.from({ length: 1000 }, (_, at) => ({
+    resource: resource(`service-${at}`),
+    scopeLogs: [{ logRecords: [{ timeUnixNano }] }],
+  }));
   await api('/v1/logs', { resourceLogs }, 'many');
   await open(page, '', { tenant: 'many' });
   await expect(button(page, 'Show more (950 hidden)')).toBeVisible();
   await page.getByLabel('Find a service').fill('service-999');
   await expect(link(page, 'service-999')).toBeVisible();
 
-  const dataPoints = Array.from({ length: 10_000 }, (_, at) => ({ timeUnixNano, asDouble: at, attributes: attributes({ id: String(at) }) }));
-  await api('/v1/metrics', { resourceMetrics: [{ scopeMetrics: [{ metrics: [{ name: 'wide', gauge: { dataPoints } }] }] }] }, 'many');
+  const dataPoints = Array.from({ length: 10_000 }, (_, at) => ({
+    timeUnixNano,
+    asDouble: at,
+    attributes: attributes({ id: String(at) }),
+  }));
+  await api(
+    '/v1/metrics',
+    {
+      resourceMetrics: [{ scopeMetrics: [{ metrics: [{ name: 'wide', gauge: { dataPoints } }] }] }],
+    },
+    'many',
+  );
   await open(page, 'explore', { tenant: 'many', q: 'wide' });
   await expect(page.getByText('Only 100 of 10,000 series are drawn')).toBeVisible();
 });
 
 test('typed text outlives a lost sign-in and a server that goes away', async ({ page }) => {
-  const callers = 'callers: [{ name: reader, token: secret-of-the-reader, tenants: [shop], rights: [read] }]';
-  const server = await startServer({ BONGHWA_AUTH__ENABLED: 'true' }, { BONGHWA_AUTH__FILE: callers });
+  const callers =
+    'callers: [{ name: reader, token: secret-of-the-reader, tenants: [shop], rights: [read] }]';
+  const server = await startServer(
+    { auth: { enabled: true, file: 'callers.yaml' } },
+    { 'callers.yaml': callers },
+  );
   const proxy = await startProxy(server.url);
   const signIn = (token: string) => page.setExtraHTTPHeaders({ authorization: `Bearer ${token}` });
   const editor = page.getByRole('textbox', { name: 'PromQL query' });

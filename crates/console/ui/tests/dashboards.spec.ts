@@ -4,7 +4,8 @@ import type { Page } from '@playwright/test';
 import { button, card, checkAccessibility, expect, link, loaded, open, test } from './console';
 import { api } from './stack/telemetry';
 
-const fixture = (name: string) => readFileSync(new URL(`dashboards/${name}.json`, import.meta.url), 'utf8');
+const fixture = (name: string) =>
+  readFileSync(new URL(`dashboards/${name}.json`, import.meta.url), 'utf8');
 
 async function drop(page: Page, text: string) {
   const dataTransfer = await page.evaluateHandle((content) => {
@@ -16,7 +17,9 @@ async function drop(page: Page, text: string) {
 }
 
 async function valueOf(query: string): Promise<string> {
-  const { data } = await api<{ data: { result: { value: [number, string] }[] } }>(`/api/v1/query?query=${encodeURIComponent(query)}`);
+  const { data } = await api<{ data: { result: { value: [number, string] }[] } }>(
+    `/api/v1/query?query=${encodeURIComponent(query)}`,
+  );
   return data.result[0]!.value[1];
 }
 
@@ -48,15 +51,21 @@ test('a query goes onto a new dashboard, which is then edited and deleted', asyn
   await expect(link(page, 'Shop')).toHaveCount(0);
 });
 
-test("repeats, overrides and transformations show the API's values", async ({ page }, { project }) => {
+test("repeats, overrides and transformations show the API's values", async ({ page }, {
+  project,
+}) => {
   await open(page, 'dashboards');
   await drop(page, fixture('modern'));
   await expect(card(page, 'Report')).toContainText('The panel type "worldmap" is not supported.');
-  await expect(card(page, 'Report')).toContainText('http_server_requests_seconds_countTry http_server_request_duration_seconds_count');
+  await expect(card(page, 'Report')).toContainText(
+    'http_server_requests_seconds_countTry http_server_request_duration_seconds_count',
+  );
   const stock = await valueOf('last_over_time(shop_stock{product_id="kettle"}[1h])');
   await expect(card(page, 'Stock of kettle')).toContainText(`${stock} items`);
   await expect(card(page, 'Stock of drum')).toBeVisible();
-  await expect(card(page, 'Products').getByRole('row', { name: /kettle/ })).toHaveText(`kettle${stock}${2 * Number(stock)}.0 EUR`);
+  await expect(card(page, 'Products').getByRole('row', { name: /kettle/ })).toHaveText(
+    `kettle${stock}${2 * Number(stock)}.0 EUR`,
+  );
   await expect(card(page, 'Notes').getByRole('link')).toHaveText(['safe']);
   await loaded(page);
   await page.screenshot({ path: `${project.outputDir}/pages/imported-modern.png` });
@@ -64,7 +73,9 @@ test("repeats, overrides and transformations show the API's values", async ({ pa
 
   await button(page, 'Save').click();
   await expect(button(page, 'Edit')).toBeVisible();
-  expect(await api('/api/v1/dashboards/modern')).toMatchObject({ dashboard: { unknownKey: 'kept' } });
+  expect(await api('/api/v1/dashboards/modern')).toMatchObject({
+    dashboard: { unknownKey: 'kept' },
+  });
 });
 
 test("the old rows show the API's values", async ({ page }) => {
@@ -74,7 +85,9 @@ test("the old rows show the API's values", async ({ page }) => {
   const stock = await valueOf('sum(last_over_time(shop_stock[1h]))');
   await expect(card(page, 'Total')).toContainText(stock);
   await button(page, 'Details 1').click();
-  await expect(card(page, 'History').getByRole('row', { name: /stock/ })).toHaveText(`stock${stock}`);
+  await expect(card(page, 'History').getByRole('row', { name: /stock/ })).toHaveText(
+    `stock${stock}`,
+  );
 });
 
 test('a broken dashboard and one of 20 MB each get a reason', async ({ page }) => {
@@ -82,22 +95,31 @@ test('a broken dashboard and one of 20 MB each get a reason', async ({ page }) =
   await drop(page, '{"panels": [');
   await expect(page.getByRole('alert')).toContainText('This is not valid JSON');
 
-  const panels = [null, { type: 'graph', yaxes: 7 }, { type: 'text', title: 'Sound', options: { content: 'still drawn' } }];
+  const panels = [
+    null,
+    { type: 'graph', yaxes: 7 },
+    { type: 'text', title: 'Sound', options: { content: 'still drawn' } },
+  ];
   const buffer = Buffer.from(JSON.stringify({ panels, padding: 'x'.repeat(20e6) }));
-  await page.getByLabel('Dashboard file').setInputFiles({ name: 'large.json', mimeType: 'application/json', buffer });
+  await page
+    .getByLabel('Dashboard file')
+    .setInputFiles({ name: 'large.json', mimeType: 'application/json', buffer });
   await expect(card(page, 'Report')).toContainText('Its options are broken.');
   await expect(card(page, 'Sound')).toContainText('still drawn');
   await button(page, 'Save').click();
   await expect(page.getByText('the server stores at most 4 MiB')).toBeVisible();
 });
 
-test('the built-in dashboards are supported, and those of the shop have data', async ({ page }, { project }) => {
+test('the built-in dashboards are supported, and those of the shop have data', async ({ page }, {
+  project,
+}) => {
   for (const name of ['services', 'logs', 'overview', 'jvm', 'resources', 'server']) {
     await open(page, `dashboards/bonghwa-${name}`, { from: 'now-15m' });
     await button(page, 'Report').click();
     await expect(card(page, 'Report')).toContainText(/(\d+) of \1 panels/);
     await loaded(page);
     await page.screenshot({ path: `${project.outputDir}/pages/built-in-${name}.png` });
-    if (name === 'logs' || name === 'overview') await expect(page.getByText('No data', { exact: true })).toHaveCount(0);
+    if (name === 'logs' || name === 'overview')
+      await expect(page.getByText('No data', { exact: true })).toHaveCount(0);
   }
 });

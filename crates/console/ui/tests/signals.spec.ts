@@ -13,7 +13,9 @@ test('an error shows its stack, and can be resolved', async ({ page }) => {
   await expect(button(page, 'Resolve')).toBeVisible();
 });
 
-test('logs are searched by words, narrowed by fields and patterns, and lead to their trace', async ({ page }) => {
+test('logs are searched by words, narrowed by fields and patterns, and lead to their trace', async ({
+  page,
+}) => {
   const rows = page.locator('.log-row');
   await open(page, 'logs');
   await loaded(page);
@@ -54,7 +56,9 @@ test('a live tail shows new lines, and an export keeps formulas as text', async 
 test('a box in the heatmap names what sets its requests apart', async ({ page }) => {
   await open(page, 'traces', { service: 'cart' });
   await loaded(page);
-  const area = (await page.getByRole('img', { name: 'Requests by time and duration' }).boundingBox())!;
+  const area = (await page
+    .getByRole('img', { name: 'Requests by time and duration' })
+    .boundingBox())!;
   await page.mouse.move(area.x + area.width / 2, area.y + 3);
   await page.mouse.down();
   await page.mouse.move(area.x + area.width, area.y + 3);
@@ -63,15 +67,23 @@ test('a box in the heatmap names what sets its requests apart', async ({ page })
   await expect(card(page, 'Selected requests')).toContainText('no price');
 });
 
-test('the pages show what real Java, Python and Node agents sent', async ({ page }, { project }) => {
+test('the pages show what real Java, Python and Node agents sent', async ({ page }, {
+  project,
+}) => {
   const tenant = 'team';
-  const picture = (name: string) => page.screenshot({ path: `${project.outputDir}/pages/recorded-${name}.png`, fullPage: true });
+  const picture = (name: string) =>
+    page.screenshot({ path: `${project.outputDir}/pages/recorded-${name}.png`, fullPage: true });
   for (const service of ['orders', 'billing', 'search']) {
     await replay(`${service}-traffic`, tenant);
     await open(page, `services/${service}`, { tenant, from: 'now-5m', order: 'failed' });
     await loaded(page);
     await picture(service);
-    await card(page, 'Endpoints, by total time').getByRole('row').filter({ has: page.locator('.bad') }).first().getByRole('link').click();
+    await card(page, 'Endpoints, by total time')
+      .getByRole('row')
+      .filter({ has: page.locator('.bad') })
+      .first()
+      .getByRole('link')
+      .click();
     await card(page, 'Traces').getByRole('row').nth(1).getByRole('link').click();
     await expect(card(page, 'Selected span').locator('.failure')).toBeVisible();
     await loaded(page);

@@ -22,7 +22,7 @@ export function PageHead({ title, parent, details, children }: Props) {
         <h1>{title}</h1>
         {details}
       </div>
-      {children}
+      {children && <div className="row">{children}</div>}
     </div>
   );
 }

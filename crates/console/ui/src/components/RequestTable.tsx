@@ -64,7 +64,8 @@ export function RequestTable({ filter, order, conditions = [], limit = 100 }: Pr
       {(requests) => {
         const longest = Math.max(...requests.map(({ seconds }) => seconds));
         return (
-          <DataTable<Request> rows={requests}
+          <DataTable<Request>
+            rows={requests}
             pageSize={25}
             link={(request) => pageLink(['traces', request.trace_id])}
             columns={[

@@ -11,7 +11,8 @@ export function TraceTable({ traces }: { traces: TraceSummary[] }) {
   const sum = (trace: TraceSummary, key: 'spanCount' | 'errorCount') =>
     Object.values(trace.serviceStats ?? {}).reduce((total, stats) => total + (stats[key] ?? 0), 0);
   return (
-    <DataTable<TraceSummary> rows={traces}
+    <DataTable<TraceSummary>
+      rows={traces}
       link={({ traceID }) => pageLink(['traces', traceID])}
       columns={[
         {

@@ -36,7 +36,7 @@ const theme = createTheme({
     ],
   },
   fontFamily:
-    "system-ui, -apple-system, 'Segoe UI', 'Apple SD Gothic Neo', 'Malgun Gothic', 'Noto Sans CJK KR', sans-serif",
+    "Inter, system-ui, -apple-system, 'Segoe UI', 'Apple SD Gothic Neo', 'Malgun Gothic', 'Noto Sans CJK KR', sans-serif",
   fontSizes: { xs: '12.5px', sm: '13px', md: '13.5px' },
   defaultRadius: 6,
   respectReducedMotion: true,

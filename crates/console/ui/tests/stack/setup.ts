@@ -11,25 +11,41 @@ const SHOP = fileURLToPath(new URL('../../../../../tests/demo/shop.py', import.m
 
 export default async function setup() {
   const [chat] = (await freeAddresses(1)) as [string];
-  const server = await startServer(
-    {
-      BONGHWA_RULER__TELEGRAM__API_URL: `http://${chat}`,
-      BONGHWA_RULER__TELEGRAM__CHAT_ID: '1',
-      // The shop's alert must outlast the tests.
-      BONGHWA_RULER__PACK__ERROR_WINDOW: '30m',
+  const ruler = {
+    telegram: { api_url: `http://${chat}`, chat_id: '1', bot_token_file: 'token' },
+    // The shop's alert must outlast the tests, and its end must raise no other alert.
+    pack: {
+      error_window: '30m',
+      overrides: [{ environment: 'demo', disable: ['ServiceDown', 'RequestsStopped'] }],
     },
-    { BONGHWA_RULER__TELEGRAM__BOT_TOKEN_FILE: '1:test' },
+  };
+  // The external URL gives alerts a link with their id. Nothing opens it.
+  const server = await startServer(
+    { external_url: 'https://bonghwa.example', ruler },
+    { token: '1:test' },
   );
   try {
-    const flags = { api: server.url, 'otlp-grpc': server.otlpGrpc, 'otlp-http': `http://${server.otlpHttp}`, chat, visits: process.env.CONSOLE_VISITS ?? 600 };
-    await promisify(execFile)(required('BONGHWA_PYTHON'), ['-B', SHOP, ...Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)]);
+    const flags = {
+      api: server.url,
+      'otlp-grpc': server.otlpGrpc,
+      'otlp-http': `http://${server.otlpHttp}`,
+      chat,
+      visits: process.env.CONSOLE_VISITS ?? 600,
+    };
+    await promisify(execFile)(required('BONGHWA_PYTHON'), [
+      '-B',
+      SHOP,
+      ...Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`),
+    ]);
   } catch (error) {
     await server.stop();
     throw error;
   }
 
   // The shop has ended. Without a chat, the server would raise an alert about its deliveries.
-  const telegram = createServer((_, answer) => answer.end('{"ok":true,"result":{"message_id":1,"chat":{"id":1}}}'));
+  const telegram = createServer((_, answer) =>
+    answer.end('{"ok":true,"result":{"message_id":1,"chat":{"id":1}}}'),
+  );
   await once(telegram.listen(Number(chat.split(':')[1]), '127.0.0.1'), 'listening');
   const proxy = await startProxy(server.url);
   process.env.CONSOLE_URL = proxy.consoleUrl;

@@ -44,8 +44,8 @@ export function Chart({
   include,
 }: Props) {
   const parent = useRef<HTMLDivElement>(null);
-const { ref: measure, width: plotWidth, height: plotHeight } = useElementSize<HTMLDivElement>();
-const ref = useMergedRef(parent, measure);
+  const { ref: measure, width: plotWidth, height: plotHeight } = useElementSize<HTMLDivElement>();
+  const ref = useMergedRef(parent, measure);
   const isDark = useComputedColorScheme() === 'dark';
   const [isolated, setIsolated] = useState<string>();
   const [drawn, setDrawn] = useState<{ area: HTMLElement; min: number; max: number }>();

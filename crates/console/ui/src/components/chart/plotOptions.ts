@@ -12,7 +12,8 @@ export interface Limits {
   /** A value that the axis must reach. */ include?: number;
 }
 
-const FONT = '11px system-ui, sans-serif';
+const FONT = '11px Inter, system-ui, sans-serif';
+const BINARY_STEPS = Array.from({ length: 64 }, (_, at) => 2 ** (at - 4));
 const CHARACTER_WIDTH = 6.6;
 
 export function plotOptions(
@@ -39,6 +40,7 @@ export function plotOptions(
         scale: isRight ? 'right' : 'y',
         side: isRight ? 1 : 3,
         space: 32,
+        ...(/^(bytes|binBps)$/.test(unit ?? '') && { incrs: BINARY_STEPS }),
         grid: { ...grid, show: !isRight },
         values: (_, ticks) => tickLabels(ticks, unit),
         size: (_, labels) =>

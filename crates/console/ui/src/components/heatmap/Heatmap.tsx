@@ -92,7 +92,7 @@ export function Heatmap({ label, rows, times, height, box, onSelect }: Props) {
                   width={0.92}
                   height={0.9}
                   fill={row.color ?? ACCENT_COLOR}
-                  opacity={0.2 + 0.8 * Math.sqrt(count / highest)}
+                  opacity={0.3 + 0.7 * Math.sqrt(count / highest)}
                 >
                   <title>{`${formatMoment(times[x]!, clock)} · ${row.label} · ${formatValue(count)}`}</title>
                 </rect>

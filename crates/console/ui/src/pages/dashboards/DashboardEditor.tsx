@@ -1,12 +1,14 @@
 import { ActionIcon, Button, Textarea, TextInput } from '@mantine/core';
+import { useDebouncedValue } from '@mantine/hooks';
 import { IconArrowLeft, IconArrowRight, IconPencil, IconTrash } from '@tabler/icons-react';
-import { useState } from 'react';
+import { useMemo, useState } from 'react';
 import { useChange } from '~/api/answer';
 import { hasStatus } from '~/api/client';
 import { Failure } from '~/components/Loaded';
 import { Tag } from '~/components/marks';
 import { Dialog } from '~/components/overlays';
 import { PageHead } from '~/components/PageHead';
+import { useDraft } from '~/state/draft';
 import { t } from '~/state/language';
 import { navigate, pageLink } from '~/state/route';
 import { DashboardView } from './DashboardView';
@@ -15,7 +17,7 @@ import { allPanels, sectionsOf, withMovedPanel, withNewPanel, withPanel } from '
 import { newUid, parseDashboard } from './model/read';
 import { panelOfQuery } from './model/targets';
 import type { Dashboard, Panel } from './model/types';
-import { PanelEditor } from './PanelEditor';
+import { PanelEditor, PREVIEW_DELAY } from './PanelEditor';
 
 /** `onChange` gets `undefined` when the editing ends. */
 export function DashboardEditor({
@@ -30,6 +32,9 @@ export function DashboardEditor({
   const [showsJson, setShowsJson] = useState(false);
   const change = (changed: Dashboard) => onChange({ ...draft, dashboard: changed });
   const edited = allPanels(dashboard).find(({ id }) => id === editedId);
+
+  // The panels behind the dialog must not run a query for each key that is typed.
+  const [settled] = useDebouncedValue(dashboard, PREVIEW_DELAY);
 
   const save = useChange(
     async (asCopy: boolean) => {
@@ -106,7 +111,7 @@ export function DashboardEditor({
         <Button onClick={addPanel}>{t('Add a panel', '패널 추가')}</Button>
         <Button onClick={() => setShowsJson(true)}>{t('Edit as JSON', 'JSON으로 편집')}</Button>
       </div>
-      <DashboardView dashboard={dashboard} actions={actions} />
+      <DashboardView dashboard={edited ? settled : dashboard} actions={actions} />
       {edited && (
         <PanelEditor
           dashboard={dashboard}
@@ -132,7 +137,10 @@ function JsonEditor({
   onChange: (dashboard: Dashboard) => void;
   onClose: () => void;
 }) {
-  const [text, setText] = useState(() => JSON.stringify(dashboard, null, 2));
+  const base = useMemo(() => JSON.stringify(dashboard, null, 2), [dashboard]);
+  // Typed text outlives the dialog, for as long as the dashboard is the one that it began with.
+  const [draft, setDraft] = useDraft<{ base: string; text: string }>('dashboard-json');
+  const text = draft?.base === base ? draft.text : base;
   const apply = useChange(
     async () => onChange({ ...parseDashboard(text), uid: dashboard.uid }),
     [],
@@ -145,7 +153,7 @@ function JsonEditor({
         spellCheck={false}
         classNames={{ input: 'mono' }}
         value={text}
-        onChange={(event) => setText(event.currentTarget.value)}
+        onChange={(event) => setDraft({ base, text: event.currentTarget.value })}
       />
       <Failure error={apply.error} />
       <Button variant="filled" onClick={() => apply.mutate(undefined, { onSuccess: onClose })}>

@@ -32,7 +32,7 @@ const UNITS = [
   'reqps',
   'ops',
 ];
-const PREVIEW_DELAY = 500;
+export const PREVIEW_DELAY = 500;
 
 export function PanelEditor({ dashboard, panel: stored, onChange, onClose }: Props) {
   const panel = modernPanel(stored);

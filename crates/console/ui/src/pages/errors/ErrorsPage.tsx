@@ -74,7 +74,8 @@ function ErrorTable({ groups }: { groups: ErrorGroup[] }) {
   if (groups.length === 0)
     return <Empty>{t('No error matches these filters.', '조건에 맞는 오류가 없습니다.')}</Empty>;
   return (
-    <DataTable<ErrorGroup> rows={groups}
+    <DataTable<ErrorGroup>
+      rows={groups}
       link={({ id }) => changedLink({ group: id })}
       columns={[
         {
@@ -86,12 +87,16 @@ function ErrorTable({ groups }: { groups: ErrorGroup[] }) {
                 {group.firing && <Tag tone="bad">{t('Firing', '발생')}</Tag>}
                 <b className="clip">{errorTitle(group)}</b>
               </span>
-              <div className="muted mono clip">{group.sample.frame}</div>
+              <div className="muted mono clip">
+                <span className="phone-only">{group.service} </span>
+                {group.sample.frame}
+              </div>
             </>
           ),
         },
         {
           title: t('Service', '서비스'),
+          desktopOnly: true,
           sortBy: (group) => group.service,
           cell: (group) => <ServiceName name={group.service} />,
         },

@@ -116,7 +116,8 @@ function ServiceTable({ services, alerts }: { services: ServiceSummary[]; alerts
     .sort((a, b) => Math.sign(b.alerts) - Math.sign(a.alerts));
 
   return (
-    <DataTable<(typeof rows)[number]> rows={rows}
+    <DataTable<(typeof rows)[number]>
+      rows={rows}
       link={(row) => serviceLink(row.scope)}
       columns={[
         {

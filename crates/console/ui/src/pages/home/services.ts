@@ -2,6 +2,7 @@
 import { useRangeAnswer } from '~/api/answer';
 import type { Call } from '~/api/client';
 import { sql } from '~/api/sql';
+import { groupInto } from '~/format/group';
 import { sqlTime } from '~/query/quote';
 import { PARTS, SERVICE_COLUMNS, serviceKey, type Scope, type Service } from '~/query/service';
 import { binSql, COUNT_FAILED, percentileSql, requestsSql, rowsSql } from '~/query/spans';
@@ -22,6 +23,9 @@ export interface Trend {
   requests: number[];
   failed: number[];
 }
+
+/** The p95 of fewer requests is only their slowest one, and no base for a comparison. */
+const MIN_REQUESTS_FOR_P95 = 50;
 
 export function useServices(scope: Scope) {
   return useRangeAnswer(['services', scope], (call, range) => loadServices(call, scope, range));
@@ -97,14 +101,14 @@ async function loadServices(call: Call, scope: Scope, range: Range): Promise<Ser
       summaryOf(row),
       row.is_current
         ? { requests: row.requests, failed: row.failed, p95: row.p95 }
-        : { earlierP95: row.p95 },
+        : { earlierP95: row.requests >= MIN_REQUESTS_FOR_P95 ? row.p95 : undefined },
     );
   }
   for (const row of logs) summaryOf(row).errorLines = row.errors;
   heartbeats.forEach(summaryOf);
 
   const all = [...summaries.values()].filter(({ service }) => service);
-  for (const namesakes of Map.groupBy(all, ({ service }) => service).values()) {
+  for (const namesakes of groupInto(all, ({ service }) => service).values()) {
     const differing = PARTS.filter((part) =>
       namesakes.some((other) => other[part] !== namesakes[0]![part]),
     );

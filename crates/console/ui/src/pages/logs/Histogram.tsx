@@ -41,7 +41,7 @@ export function Histogram({ query }: { query: string }) {
   );
   const title = t(
     `Lines per ${formatSeconds(step / 1000)}`,
-    `${formatSeconds(step / 1000)}당 로그 수`,
+    `로그 수 (${formatSeconds(step / 1000)} 간격)`,
   );
   return (
     <Card

@@ -39,7 +39,8 @@ export function Patterns({
   return (
     <Loaded answer={answer} height={300} empty={t('No line matches.', '일치하는 로그가 없습니다.')}>
       {(rows) => (
-        <DataTable<(typeof rows)[number]> rows={rows}
+        <DataTable<(typeof rows)[number]>
+          rows={rows}
           columns={[
             {
               title: t('Pattern', '패턴'),

@@ -45,7 +45,9 @@ export function Backtest({
 
   const firings = firingsOf(history, settings);
   const count = formatCount(firings.length);
-  const latest = firings[0] ? formatMoment(firings[0].from, formatMinute) : '';
+  const latest = firings[0]
+    ? formatMoment(Math.min(firings[0].from, history.range.to), formatMinute)
+    : '';
 
   function overlay({ min, max }: { min: number; max: number }) {
     function drag(event: PointerEvent<HTMLElement>) {

@@ -41,15 +41,13 @@ export async function loadHistory(call: Call, query: Query, range: Range): Promi
   if (result.kind !== 'rows')
     return { series: result.kind === 'series' ? result.series : [], range, step };
 
-  // A rule's labels are the columns of its rows, so an example row is needed even if all is quiet.
-  const example =
-    result.rows.length > 0 || hasHistory ? result : await runQuery(call, query, range, step);
-  const columns = columnRoles(example.kind === 'rows' ? example.rows : []);
+  const columns =
+    result.rows.length > 0 ? columnRoles(result.rows) : await describe(call, query, range);
   if (columns.values.length === 0) {
     throw new Error(
       t(
-        'A rule needs rows with a number, such as count(*) AS value. This query gave none.',
-        '규칙에는 count(*) AS value 같은 숫자 열이 있는 행이 필요합니다. 이 쿼리에는 없습니다.',
+        'A rule needs a column with a number, such as count(*) AS value.',
+        '규칙에는 count(*) AS value 같은 숫자 열이 필요합니다.',
       ),
     );
   }
@@ -59,4 +57,18 @@ export async function loadHistory(call: Call, query: Query, range: Range): Promi
     step,
     columns,
   };
+}
+
+/** A rule needs the names of its columns, also if its query has never found a row. */
+async function describe(call: Call, query: Query, range: Range): Promise<ColumnRoles> {
+  const result = await runQuery(call, { ...query, text: `DESCRIBE ${query.text}` }, range, WINDOW);
+  const roles: ColumnRoles = { labels: [], values: [] };
+  for (const { column_name, data_type } of result.kind === 'rows' ? result.rows : []) {
+    const name = String(column_name);
+    if (/^(U?Int|Float|Decimal)/.test(String(data_type))) roles.values.push(name);
+    else if (roles.time === undefined && String(data_type).startsWith('Timestamp'))
+      roles.time = name;
+    else roles.labels.push(name);
+  }
+  return roles;
 }

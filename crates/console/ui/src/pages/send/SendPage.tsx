@@ -16,6 +16,12 @@ import { MINUTE, SECOND } from '~/state/range';
 import { changedLink, useParams } from '~/state/route';
 import { snippets } from './snippets';
 
+/** The server writes these metrics itself, so they do not show that a sender works. */
+const NOT_DERIVED = [
+  "name !~ '^(ALERTS|traces_spanmetrics_|traces_service_graph_)'",
+  "service_name <> 'prometheus.metadata'",
+];
+
 export function SendPage() {
   const chosen = useParams().get('with');
   const headers: Record<string, string> = {};
@@ -67,7 +73,7 @@ function SignalCheck({ table, title }: { table: 'logs' | 'spans' | 'metrics'; ti
       return sql<{ service_name: string; newest: string }>(
         call,
         `SELECT service_name, max(${table === 'spans' ? 'start_time' : 'time'}) AS newest
-      ${rowsSql(table, {}, recent, "service_name <> ''")} GROUP BY 1 ORDER BY 2 DESC LIMIT 8`,
+      ${rowsSql(table, {}, recent, ...(table === 'metrics' ? NOT_DERIVED : []))} GROUP BY 1 ORDER BY 2 DESC LIMIT 8`,
       );
     },
     { refetchInterval: 3 * SECOND },

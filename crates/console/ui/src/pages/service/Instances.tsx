@@ -39,7 +39,8 @@ ${requestsSql({ scope }, useRange())}\nGROUP BY 1, 2 ORDER BY last_seen DESC LIM
         )}
       >
         {(rows) => (
-          <DataTable<Instance> rows={rows}
+          <DataTable<Instance>
+            rows={rows}
             pageSize={8}
             columns={[
               {

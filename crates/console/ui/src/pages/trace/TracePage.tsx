@@ -5,6 +5,7 @@ import { loadTrace } from '~/api/tempo';
 import { Empty, Failure, Loaded, Note } from '~/components/Loaded';
 import { Tag } from '~/components/marks';
 import { PageHead } from '~/components/PageHead';
+import { groupInto } from '~/format/group';
 import { formatDateTime } from '~/format/time';
 import { formatCount, formatSeconds } from '~/format/units';
 import { quoted } from '~/query/quote';
@@ -66,7 +67,7 @@ function TraceView({ id, trace }: { id: string; trace: Trace }) {
   // A line whose span is not stored stands under the root.
   const logs = useMemo(
     (): Map<Span, LogLine[]> =>
-      Map.groupBy(
+      groupInto(
         lines?.toReversed() ?? [],
         (line) => trace.byId.get(lineLabel(line, 'span_id')) ?? root,
       ),

@@ -10,6 +10,7 @@ import { t } from '~/state/language';
 import { compareSamples, type Sample } from './compare';
 
 const SAMPLE_SIZE = 500;
+const MAX_VALUE_LENGTH = 100;
 
 export function Differences({
   filter,
@@ -53,15 +54,18 @@ export function Differences({
         )}
       >
         {(differences) => (
-          <DataTable<(typeof differences)[number]> rows={differences}
+          <DataTable<(typeof differences)[number]>
+            rows={differences}
             pageSize={12}
             columns={[
               {
                 title: t('Attribute', '속성'),
                 kind: 'main',
+                style: { whiteSpace: 'normal', overflowWrap: 'anywhere' },
                 cell: ({ name, value }) => (
                   <span title={`${name} = ${value}`}>
-                    <span className="muted">{name} =</span> <b>{value}</b>
+                    <span className="muted">{name} =</span>{' '}
+                    <b>{value.slice(0, MAX_VALUE_LENGTH)}</b>
                   </span>
                 ),
               },

@@ -39,10 +39,12 @@ export function TracesPage() {
           size="xs"
           w={150}
           type="number"
+          leftSection="≥"
+          rightSection="ms"
           min={0}
           step="any"
           aria-label={t('Slower than, in ms', '최소 소요 시간 (ms)')}
-          placeholder={t('Slower than, in ms', '최소 소요 시간 (ms)')}
+          placeholder={t('Duration', '소요 시간')}
           defaultValue={selection.min}
           onBlur={(event) => replaceParams({ min: event.currentTarget.value || undefined })}
           onKeyDown={(event) => event.key === 'Enter' && event.currentTarget.blur()}

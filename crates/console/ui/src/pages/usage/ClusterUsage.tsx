@@ -18,7 +18,8 @@ export function Rejected() {
     <Card title={t('Rejected by this node, since its start', '이 노드가 시작된 뒤 거부한 데이터')}>
       <Loaded answer={answer} empty={t('Nothing was rejected.', '거부된 데이터가 없습니다.')}>
         {(rows) => (
-          <DataTable<(typeof rows)[number]> rows={rows}
+          <DataTable<(typeof rows)[number]>
+            rows={rows}
             columns={[
               {
                 title: t('Reason', '이유'),
@@ -42,7 +43,8 @@ export function Nodes() {
     <Card title={t('Nodes', '노드')}>
       <Loaded answer={answer}>
         {({ nodes, partitions }) => (
-          <DataTable<(typeof nodes)[number]> rows={nodes}
+          <DataTable<(typeof nodes)[number]>
+            rows={nodes}
             columns={[
               { title: t('Node', '노드'), cell: (node) => node.name },
               {

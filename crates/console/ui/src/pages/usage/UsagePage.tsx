@@ -136,7 +136,9 @@ function LargestMetrics() {
     <Card title={t('Metrics with the most series', '시계열이 많은 메트릭')}>
       <Loaded answer={answer} empty={nothing()}>
         {(rows) => (
-          <DataTable<(typeof rows)[number]> rows={rows} pageSize={10}
+          <DataTable<(typeof rows)[number]>
+            rows={rows}
+            pageSize={10}
             link={(row) =>
               queryLink(['explore'], { language: 'promql', text: metricSelector(row.label_value) })
             }

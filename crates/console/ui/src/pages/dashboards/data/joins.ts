@@ -1,5 +1,6 @@
 // The transformations that make one frame out of several.
 import { compareValues } from '~/components/DataTable';
+import { groupInto } from '~/format/group';
 import { frameOfRows, rowsOf, type Field, type Frame, type Value } from './frames';
 
 /** Rows that agree in the fields that all frames share become one row. */
@@ -84,7 +85,7 @@ export function seriesToRows(frames: Frame[]): Frame[] {
 
 /** Grafana calls two fields of one name "job 1" and "job 2". */
 function numberNamesakes(fields: Field[]): Field[] {
-  const byName = Map.groupBy(fields, ({ name }) => name);
+  const byName = groupInto(fields, ({ name }) => name);
   return fields.map((field) => {
     const namesakes = byName.get(field.name)!;
     return namesakes.length > 1

@@ -1,5 +1,6 @@
 // Grafana's transformations, under Grafana's ids and options.
 import { compareValues } from '~/components/DataTable';
+import { groupInto } from '~/format/group';
 import { reduce } from '~/format/reduce';
 import { readRegex } from '../model/interpolate';
 import type { Transformation } from '../model/types';
@@ -82,7 +83,7 @@ function groupBy(
   if (keys.length === 0) return frame.fields;
 
   const groups = [
-    ...Map.groupBy(rowsOf(frame), (row) =>
+    ...groupInto(rowsOf(frame), (row) =>
       JSON.stringify(keys.map(({ name }) => row.get(name))),
     ).values(),
   ];
