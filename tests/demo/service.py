@@ -33,6 +33,8 @@ SERVICES = [
 ]
 # Long enough for a whole history without a drop.
 QUEUE = 50_000
+# In seconds. The SDK's own buckets are made for milliseconds.
+BUCKETS = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10]
 
 
 class ShopError(Exception):
@@ -87,7 +89,9 @@ class Service:
         self.tracer = self.tracers.get_tracer("shop", version)
         self.logger = self.loggers.get_logger("shop", version)
         meter = self.meters.get_meter("shop", version)
-        self.duration = meter.create_histogram("http.server.request.duration", unit="s", description="By route")
+        self.duration = meter.create_histogram(
+            "http.server.request.duration", "s", "By route", explicit_bucket_boundaries_advisory=BUCKETS
+        )
         self.requests = meter.create_counter("http.server.requests", description="By route and status")
         self.active = meter.create_up_down_counter("http.server.active_requests")
         self.revenue = meter.create_counter("shop.revenue", unit="EUR")

@@ -4,7 +4,7 @@ import { defineConfig } from '@playwright/test';
 export default defineConfig({
   // The benchmark starts its own server, and must not share the CPU with another.
   globalSetup: process.argv.includes('--project=bench') ? undefined : './tests/stack/setup.ts',
-  workers: 1,
+  workers: 2,
   retries: 0,
   timeout: 180_000,
   expect: { timeout: 45_000 },

@@ -8,7 +8,7 @@ const LANGUAGES = [
     typed: 'shop_rev',
     completed: 'shop_revenue_EUR_total',
     valid: 'sum(shop_stock)',
-    wrong: 'sum(up) foo',
+    wrong: 'sum(up{a="한글"}) foo',
     marked: 'foo',
   },
   {
@@ -24,14 +24,14 @@ const LANGUAGES = [
     typed: '{ span.payment.ca',
     completed: 'span.payment.card',
     valid: '{ status = error }',
-    wrong: '{ foo = 1 }',
+    wrong: '{ name = "한글" && foo = 1 }',
     marked: 'foo',
   },
   {
     lang: 'sql',
     typed: 'SELECT severity_nu',
     completed: 'severity_number',
-    wrong: 'SELECT body\nFROM logs foo bar',
+    wrong: 'SELECT body\nFROM logs "한글" bar',
     marked: 'bar',
     valid:
       'SELECT $__timeGroup(time) AS step, service_name, count(*) AS n FROM logs WHERE $__timeFilter(time) GROUP BY 1, 2',
@@ -61,6 +61,8 @@ for (const { lang, typed, completed, valid, wrong, marked } of LANGUAGES) {
     await expect(page.getByLabel('Threshold')).not.toHaveValue(before);
     await expect(card(page, 'What the message would say')).toContainText(/The value is \d/);
 
+    // The rule must not fire while other tests look at the alerts.
+    await page.getByLabel('For at least').selectOption('60');
     await page.getByRole('textbox', { name: 'Name' }).fill(`Tried_${lang}`);
     await button(page, 'Save the rule').click();
     await expect(link(page, `Tried_${lang}`)).toBeVisible();

@@ -16,7 +16,7 @@ test('an empty server leads to Send data, which sees the first line arrive', asy
 
 test('names with quotes and markup stay text, and a line of 256 KiB opens', async ({ page }) => {
   const service = `it's "<b>/\\ 주문 #?%`;
-  await sendLogs(service, [`a.b* "${'x'.repeat(256 * 1024)}`], 'odd');
+  await sendLogs(service, ['a.b* "'.padEnd(256 * 1024, 'x')], 'odd');
   await open(page, '', { tenant: 'odd' });
   await link(page, service).click();
   await expect(page.getByRole('heading', { level: 1 })).toHaveText(service);

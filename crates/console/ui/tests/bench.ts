@@ -1,6 +1,6 @@
 // The limits that concern the browser. Run it with an optimised server, on a quiet machine.
 import { gzipSync } from 'node:zlib';
-import type { Locator } from '@playwright/test';
+import type { Locator, Page } from '@playwright/test';
 import { button, expect, loaded, open, test, withOwnServer } from './console';
 import { api, nanos, resource, sendLogs } from './stack/telemetry';
 
@@ -9,6 +9,22 @@ const TAIL_SECONDS = Number(process.env.CONSOLE_TAIL_SECONDS ?? 600);
 function report(what: string, value: number, limit: number) {
   console.log(`${what}: ${Math.round(value)} (limit ${limit})`);
   expect.soft(value, what).toBeLessThan(limit);
+}
+
+/** Prints the CPU time of the page's main thread, which other processes do not inflate. */
+async function withCpuTime<T>(page: Page, what: string, action: () => Promise<T>): Promise<T> {
+  const session = await page.context().newCDPSession(page);
+  await session.send('Performance.enable');
+  const threadTime = async () =>
+    (await session.send('Performance.getMetrics')).metrics.find(
+      ({ name }) => name === 'ThreadTime',
+    )!.value;
+  const before = await threadTime();
+  const result = await action();
+  console.log(
+    `${what}, CPU ms of the main thread: ${Math.round(((await threadTime()) - before) * 1000)}`,
+  );
+  return result;
 }
 
 /** The milliseconds from a click until the next frame is drawn. */
@@ -53,17 +69,19 @@ test('100,000 log rows', async ({ page }) => {
   await expect(page.getByText('100,000 lines')).toBeVisible();
   await loaded(page);
 
-  const frames = await page.locator('.log-list').evaluate(async (list) => {
-    const lengths = [];
-    let last = await new Promise<number>(requestAnimationFrame);
-    for (let frame = 1; frame <= 300; frame++) {
-      list.scrollTop = (list.scrollHeight * frame) / 300;
-      const time = await new Promise<number>(requestAnimationFrame);
-      lengths.push(time - last);
-      last = time;
-    }
-    return lengths.sort((a, b) => a - b);
-  });
+  const frames = await withCpuTime(page, '300 frames', () =>
+    page.locator('.log-list').evaluate(async (list) => {
+      const lengths = [];
+      let last = await new Promise<number>(requestAnimationFrame);
+      for (let frame = 1; frame <= 300; frame++) {
+        list.scrollTop = (list.scrollHeight * frame) / 300;
+        const time = await new Promise<number>(requestAnimationFrame);
+        lengths.push(time - last);
+        last = time;
+      }
+      return lengths.sort((a, b) => a - b);
+    }),
+  );
   report('Scrolling 100,000 rows, median frame in ms', frames[150]!, 50);
   report('Scrolling 100,000 rows, longest frame in ms', frames.at(-1)!, 50);
 });
@@ -91,15 +109,17 @@ test('a trace of 80,000 spans', async ({ page }) => {
 
   await open(page, 'silences');
   await loaded(page);
-  const times = await page.evaluate(async (path) => {
-    const began = performance.now();
-    location.hash = path;
-    while (!document.querySelector('.waterfall-row')) await new Promise(requestAnimationFrame);
-    const [request] = performance
-      .getEntriesByType('resource')
-      .filter(({ name }) => name.includes('/api/traces/'));
-    return { total: performance.now() - began, server: request?.duration ?? 0 };
-  }, `#/traces/${traceId}`);
+  const times = await withCpuTime(page, 'Opening', () =>
+    page.evaluate(async (path) => {
+      const began = performance.now();
+      location.hash = path;
+      while (!document.querySelector('.waterfall-row')) await new Promise(requestAnimationFrame);
+      const [request] = performance
+        .getEntriesByType('resource')
+        .filter(({ name }) => name.includes('/api/traces/'));
+      return { total: performance.now() - began, server: request?.duration ?? 0 };
+    }, `#/traces/${traceId}`),
+  );
   await expect(page.getByText('80,000 spans')).toBeVisible();
   await loaded(page);
   report(
@@ -107,8 +127,16 @@ test('a trace of 80,000 spans', async ({ page }) => {
     times.total,
     2000,
   );
-  report('Folding, ms', await timeClick(button(page, 'Fold')), 100);
-  report('Unfolding, ms', await timeClick(button(page, 'Unfold')), 100);
+  report(
+    'Folding, ms',
+    await withCpuTime(page, 'Folding', () => timeClick(button(page, 'Fold'))),
+    100,
+  );
+  report(
+    'Unfolding, ms',
+    await withCpuTime(page, 'Unfolding', () => timeClick(button(page, 'Unfold'))),
+    100,
+  );
 });
 
 test('a live tail of 2,000 lines a second', async ({ page, context }) => {

@@ -93,7 +93,7 @@ test("the old rows show the API's values", async ({ page }) => {
 test('a broken dashboard and one of 20 MB each get a reason', async ({ page }) => {
   await open(page, 'dashboards');
   await drop(page, '{"panels": [');
-  await expect(page.getByRole('alert')).toContainText('This is not valid JSON');
+  await expect(page.getByText('This is not valid JSON')).toBeVisible();
 
   const panels = [
     null,

@@ -86,6 +86,7 @@ test('the pages show what real Java, Python and Node agents sent', async ({ page
       .click();
     await card(page, 'Traces').getByRole('row').nth(1).getByRole('link').click();
     await expect(card(page, 'Selected span').locator('.failure')).toBeVisible();
+    await expect(card(page, 'Selected span')).not.toContainText('This span failed.');
     await loaded(page);
     await picture(`${service}-trace`);
   }

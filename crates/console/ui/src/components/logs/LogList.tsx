@@ -8,7 +8,7 @@ import { isSelectingText } from '../DataTable';
 import { ServiceName } from '../marks';
 import { LogDrawer, type FieldFilter } from './LogDrawer';
 import './logs.css';
-import { rowText } from './message';
+import { lineText } from './message';
 
 interface Props {
   lines: LogLine[];
@@ -68,7 +68,7 @@ interface RowProps {
 
 const LogRow = memo(function LogRow({ line, top, isOpen, onOpen }: RowProps) {
   const level = lineLabel(line, 'detected_level');
-  const { message, fields } = rowText(line.body);
+  const { message, fields } = lineText(line);
   return (
     // A real button would not let the reader select its text.
     <div

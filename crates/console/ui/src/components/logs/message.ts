@@ -1,5 +1,7 @@
 // What a row shows of a log line.
 
+import { lineLabel, type LogLine } from '~/api/loki';
+
 const MESSAGE_FIELDS = ['message', 'msg', 'event', 'log'];
 const MAX_ROW_LENGTH = 400;
 
@@ -10,6 +12,14 @@ export function parseJsonObject(body: string): Record<string, unknown> | undefin
   } catch {
     return undefined;
   }
+}
+
+/** A line's exception goes first, because frameworks log the same long words for every failure. */
+export function lineText(line: LogLine): { message: string; fields: string } {
+  const text = rowText(line.body);
+  const type = lineLabel(line, 'exception_type').split('.').at(-1);
+  if (!type) return text;
+  return { message: cut(`${type}: ${lineLabel(line, 'exception_message')}`), fields: text.message };
 }
 
 /** Splits a JSON line into its message and its other fields. Both are cut to the size of a row. */

@@ -13,14 +13,17 @@ const KINDS = ['unspecified', 'internal', 'server', 'client', 'producer', 'consu
 export function SpanDetails({ span, trace }: { span: Span; trace: Trace }) {
   const { attributes = [], events = [], links = [], kind = 0, status } = span.source;
   const critical = criticalSeconds(span);
+  // The Java agent leaves the status without a message.
+  const exception = attributeLabels(
+    events.findLast(({ name }) => name === 'exception')?.attributes,
+  );
+  const reason = status?.message || exception['exception.message'] || exception['exception.type'];
   return (
     <Card title={t('Selected span', '선택한 스팬')}>
       <div className="padded stack span-details" tabIndex={0}>
         <h3 className="figure wrap">{span.name}</h3>
         {span.failed && (
-          <div className="failure">
-            {status?.message || t('This span failed.', '실패한 스팬입니다.')}
-          </div>
+          <div className="failure">{reason || t('This span failed.', '실패한 스팬입니다.')}</div>
         )}
         <Properties
           entries={[

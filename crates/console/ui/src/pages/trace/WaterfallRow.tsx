@@ -1,6 +1,6 @@
 import { IconAlertCircleFilled, IconChevronDown, IconChevronRight } from '@tabler/icons-react';
 import { lineLabel } from '~/api/loki';
-import { rowText } from '~/components/logs/message';
+import { lineText } from '~/components/logs/message';
 import { Dot, Tag } from '~/components/marks';
 import { FAILURE_COLOR, levelColor, serviceColor } from '~/format/colors';
 import { formatCount, formatSeconds } from '~/format/units';
@@ -46,7 +46,7 @@ export function WaterfallRow({
 
   if (row.kind === 'log') {
     const level = lineLabel(row.line, 'detected_level');
-    const { message, fields } = rowText(row.line.body);
+    const { message, fields } = lineText(row.line);
     return (
       <div className={className} style={position}>
         {indent}

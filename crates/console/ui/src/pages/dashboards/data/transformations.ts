@@ -16,6 +16,8 @@ const eachFrame =
 
 export const TRANSFORMATIONS = new Map<string, Transform>(
   Object.entries({
+    // Rows with a time are already split into series when they are loaded.
+    prepareTimeSeries: (frames: Frame[]) => frames,
     merge,
     joinByField,
     seriesToColumns: joinByField,
