@@ -16,7 +16,7 @@ from opentelemetry.exporter.otlp.proto.http import trace_exporter as http_traces
 from opentelemetry.sdk._logs import LoggerProvider
 from opentelemetry.sdk._logs.export import BatchLogRecordProcessor
 from opentelemetry.sdk.metrics import MeterProvider
-from opentelemetry.sdk.metrics.export import InMemoryMetricReader
+from opentelemetry.sdk.metrics.export import InMemoryMetricReader, MetricsData
 from opentelemetry.sdk.resources import Resource
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import BatchSpanProcessor
@@ -33,6 +33,8 @@ SERVICES = [
 ]
 # Long enough for a whole history without a drop.
 QUEUE = 50_000
+# In seconds. An unoptimised server on a busy machine needs more than the default of ten.
+TIMEOUT = 60
 # In seconds. The SDK's own buckets are made for milliseconds.
 BUCKETS = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10]
 
@@ -86,6 +88,7 @@ class Service:
         self.metric_exporter = exporters["metrics"]()
         self.meters = MeterProvider([self.metric_reader], resource)
         self.started_ns = None
+        self.unsent_metrics = []
         self.tracer = self.tracers.get_tracer("shop", version)
         self.logger = self.loggers.get_logger("shop", version)
         meter = self.meters.get_meter("shop", version)
@@ -157,8 +160,8 @@ class Service:
             finally:
                 clock.pass_ms(network_ms)
 
-    def report_metrics(self, clock):
-        """Sends a sample of every metric, at the clock's time. The SDK itself knows only the present."""
+    def sample_metrics(self, clock):
+        """Takes a sample of every metric, at the clock's time. The SDK itself knows only the present."""
         data = self.metric_reader.get_metrics_data()
         if data is None:
             return
@@ -167,7 +170,12 @@ class Service:
         for scope in data.resource_metrics[0].scope_metrics:
             for metric in scope.metrics:
                 metric.data.data_points[:] = [dataclasses.replace(point, **times) for point in metric.data.data_points]
-        self.metric_exporter.export(data)
+        self.unsent_metrics += data.resource_metrics
+
+    def send_metrics(self):
+        if self.unsent_metrics:
+            self.metric_exporter.export(MetricsData(self.unsent_metrics))
+            self.unsent_metrics = []
 
     def providers(self):
         return (self.tracers, self.loggers, self.meters)
@@ -178,14 +186,14 @@ class Shop:
 
     def __init__(self, otlp_grpc, otlp_http):
         grpc = {
-            "traces": lambda: grpc_traces.OTLPSpanExporter(endpoint=otlp_grpc, insecure=True),
-            "logs": lambda: grpc_logs.OTLPLogExporter(endpoint=otlp_grpc, insecure=True),
-            "metrics": lambda: grpc_metrics.OTLPMetricExporter(endpoint=otlp_grpc, insecure=True),
+            "traces": lambda: grpc_traces.OTLPSpanExporter(endpoint=otlp_grpc, insecure=True, timeout=TIMEOUT),
+            "logs": lambda: grpc_logs.OTLPLogExporter(endpoint=otlp_grpc, insecure=True, timeout=TIMEOUT),
+            "metrics": lambda: grpc_metrics.OTLPMetricExporter(endpoint=otlp_grpc, insecure=True, timeout=TIMEOUT),
         }
         http = {
-            "traces": lambda: http_traces.OTLPSpanExporter(endpoint=f"{otlp_http}/v1/traces"),
-            "logs": lambda: http_logs.OTLPLogExporter(endpoint=f"{otlp_http}/v1/logs"),
-            "metrics": lambda: http_metrics.OTLPMetricExporter(endpoint=f"{otlp_http}/v1/metrics"),
+            "traces": lambda: http_traces.OTLPSpanExporter(endpoint=f"{otlp_http}/v1/traces", timeout=TIMEOUT),
+            "logs": lambda: http_logs.OTLPLogExporter(endpoint=f"{otlp_http}/v1/logs", timeout=TIMEOUT),
+            "metrics": lambda: http_metrics.OTLPMetricExporter(endpoint=f"{otlp_http}/v1/metrics", timeout=TIMEOUT),
         }
         half = len(SERVICES) // 2
         self.services = {
@@ -197,16 +205,18 @@ class Shop:
 
     def release(self, name, version):
         """Replaces a service with a new version."""
+        self[name].send_metrics()
         for provider in self[name].providers():
             provider.shutdown()
         self.services[name] = Service(name, version, *self[name].runs_with)
 
-    def report_metrics(self, clock):
+    def sample_metrics(self, clock):
         for service in self.services.values():
-            service.report_metrics(clock)
+            service.sample_metrics(clock)
 
-    def report_spans_and_logs(self):
+    def report_everything(self):
         for service in self.services.values():
+            service.send_metrics()
             for provider in service.providers():
                 provider.force_flush()
 

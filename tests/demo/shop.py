@@ -41,8 +41,8 @@ def main():
     fill_history(shop, traffic, args.visits)
     ok = show.answers(api)
     traffic.break_cart(time.time(), args.fault)
-    shop.report_spans_and_logs()
-    shop.report_metrics(Clock(time.time()))
+    shop.sample_metrics(Clock(time.time()))
+    shop.report_everything()
     ok &= chat.show_alarm(api, "cart", 3 * READY)
     if args.forever:
         forever(api, shop, traffic)
@@ -59,8 +59,8 @@ def fill_history(shop, traffic, visits):
             shop.release("payment", RELEASES[minute])
         for visit in range(visits_per_minute):
             traffic.visit(Clock(began + 60 * (minute + visit / visits_per_minute)))
-        shop.report_metrics(Clock(began + 60 * (minute + 1)))
-    shop.report_spans_and_logs()
+        shop.sample_metrics(Clock(began + 60 * (minute + 1)))
+    shop.report_everything()
 
 
 def forever(api, shop, traffic):
@@ -72,7 +72,8 @@ def forever(api, shop, traffic):
             traffic.visit(Clock(time.time()))
             visits += 1
             if visits % 10 == 0:
-                shop.report_metrics(Clock(time.time()))
+                shop.sample_metrics(Clock(time.time()))
+                shop.report_everything()
     except KeyboardInterrupt:
         pass
 
