@@ -5,10 +5,10 @@ import { api } from './stack/telemetry';
 
 async function followAlarm(page: Page, activate: (target: Locator) => Promise<void>) {
   await open(page, '', { from: 'now-15m' });
-  await activate(page.getByRole('link', { name: /Error logs cart.*product\.id = flag/ }));
+  await activate(page.getByRole('link', { name: / cart .*product\.id = flag/ }).first());
   await expect(page.getByRole('heading', { name: 'Likely cause' })).toBeInViewport();
   await activate(link(page, 'Open cart'));
-  await activate(link(page, 'POST /cart/{user}/items'));
+  await activate(page.getByRole('link', { name: 'POST /cart/{user}/items' }));
   await activate(
     card(page, 'Traces').getByRole('row').filter({ hasText: 'no price' }).first().getByRole('link'),
   );

@@ -1,11 +1,12 @@
 // Renews the pictures of docs/console.md.
 import { fileURLToPath } from 'node:url';
-import { link, loaded, open, painted, test } from './console';
+import { loaded, open, painted, test } from './console';
 import { api } from './stack/telemetry';
 
 test.use({ viewport: { width: 1280, height: 760 } });
 
 test('pictures', async ({ page }) => {
+  test.slow();
   async function picture(name: string) {
     await loaded(page);
     await page.mouse.move(0, 0);
@@ -18,9 +19,9 @@ test('pictures', async ({ page }) => {
   }
 
   await open(page, '');
+  await page.locator('td svg path[d^=M]').first().waitFor({ state: 'attached' });
   await picture('home');
-  await link(page, 'Send data').click();
-  await picture('send');
+
   await open(page, 'services/payment');
   await picture('service');
 
@@ -34,4 +35,6 @@ test('pictures', async ({ page }) => {
     q: '{service_name="payment"} | detected_level="error"',
   });
   await picture('rule');
+  await open(page, 'send');
+  await picture('send');
 });

@@ -6,6 +6,7 @@ const bindings = {
   hosts: { values: ['a.b', 'c"'], isMulti: true },
   all: { values: ['a'], isMulti: true, allValue: '.+' },
   label: { values: ['job'] },
+  none: { values: [''], isUnset: true },
   text: { values: ['\'"} or x'] },
 };
 
@@ -18,6 +19,7 @@ test.each([
     'label_replace(x, "a", "$1", "b", "$constructor")',
     'label_replace(x, "a", "$1", "b", "$constructor")',
   ],
+  ['promql', 'up{$none="$none"}', 'up{unset=""}'],
   ['traceql', '{ name =~ `${hosts:regex}` }', '{ name =~ `(a\\.b|c")` }'],
   ['sql', "a = '$text' AND b IN ($hosts)", "a = '''\"} or x' AND b IN ('a.b', 'c\"')"],
   ['sql', "time > '${__from:date:iso}'", "time > '1970-01-01T00:00:00.000Z'"],

@@ -12,6 +12,8 @@ export interface Binding {
   isAuthored?: boolean;
   /** Stands for "All", exactly as the author wrote it. */
   allValue?: string;
+  /** The variable's query found nothing. */
+  isUnset?: boolean;
 }
 
 export type Bindings = Record<string, Binding | undefined>;
@@ -51,6 +53,8 @@ export function interpolateQuery({ language, text }: Query, bindings: Bindings):
       format ?? (binding.isMulti && syntax !== 'sql' ? 'regex' : 'csv'),
     );
     if (quote) return escapeInside(value, quote, syntax);
+    // An empty name would be a syntax error. With this one, the panel says that it has no data.
+    if (binding.isUnset) return 'unset';
 
     if (
       syntax === 'sql' &&

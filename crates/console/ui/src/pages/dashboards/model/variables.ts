@@ -80,6 +80,7 @@ function bind(variable: Variable, choices: Choice[], selected: string[], range: 
     values,
     isMulti: Boolean(variable.multi || variable.includeAll),
     isAuthored: variable.type !== 'query' && values.every((value) => offered.includes(value)),
+    isUnset: variable.type === 'query' && !values.some(Boolean),
     allValue: (isAll && variable.allValue) || undefined,
   };
 }
