@@ -1,6 +1,9 @@
 """Services: each with a Resource, providers and exporters of its own, as if it were a process."""
 
 import contextlib
+import dataclasses
+import os
+import traceback
 
 from opentelemetry import propagate, trace
 from opentelemetry._logs import LogRecord, SeverityNumber
@@ -13,7 +16,7 @@ from opentelemetry.exporter.otlp.proto.http import trace_exporter as http_traces
 from opentelemetry.sdk._logs import LoggerProvider
 from opentelemetry.sdk._logs.export import BatchLogRecordProcessor
 from opentelemetry.sdk.metrics import MeterProvider
-from opentelemetry.sdk.metrics.export import PeriodicExportingMetricReader
+from opentelemetry.sdk.metrics.export import InMemoryMetricReader, MetricsData
 from opentelemetry.sdk.resources import Resource
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import BatchSpanProcessor
@@ -30,10 +33,24 @@ SERVICES = [
 ]
 # Long enough for a whole history without a drop.
 QUEUE = 50_000
+# In seconds. An unoptimised server on a busy machine needs more than the default of ten.
+TIMEOUT = 60
+# In seconds. The SDK's own buckets are made for milliseconds.
+BUCKETS = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10]
 
 
 class ShopError(Exception):
     """A request that the shop could not serve."""
+
+    def __init__(self, message, exception=None):
+        super().__init__(message)
+        # The `exception.*` attributes that an agent of the service's language would report.
+        self.exception = exception
+
+    def attributes(self):
+        """The exception as a span records it. Its stack shows no directory of this machine."""
+        stack = "".join(traceback.format_exception(self)).replace(os.path.dirname(__file__), "/shop")
+        return self.exception or {"exception.stacktrace": stack}
 
 
 class Clock:
@@ -61,17 +78,23 @@ class Service:
             }
         )
         self.name = name
+        self.version = version
         self.runs_with = (language, pods, exporters)
         self.tracers = TracerProvider(resource=resource)
         self.tracers.add_span_processor(BatchSpanProcessor(exporters["traces"](), max_queue_size=QUEUE))
         self.loggers = LoggerProvider(resource=resource)
         self.loggers.add_log_record_processor(BatchLogRecordProcessor(exporters["logs"](), max_queue_size=QUEUE))
-        reader = PeriodicExportingMetricReader(exporters["metrics"](), export_interval_millis=3_600_000)
-        self.meters = MeterProvider([reader], resource)
+        self.metric_reader = InMemoryMetricReader()
+        self.metric_exporter = exporters["metrics"]()
+        self.meters = MeterProvider([self.metric_reader], resource)
+        self.started_ns = None
+        self.unsent_metrics = []
         self.tracer = self.tracers.get_tracer("shop", version)
         self.logger = self.loggers.get_logger("shop", version)
         meter = self.meters.get_meter("shop", version)
-        self.duration = meter.create_histogram("http.server.request.duration", unit="s", description="By route")
+        self.duration = meter.create_histogram(
+            "http.server.request.duration", "s", "By route", explicit_bucket_boundaries_advisory=BUCKETS
+        )
         self.requests = meter.create_counter("http.server.requests", description="By route and status")
         self.active = meter.create_up_down_counter("http.server.active_requests")
         self.revenue = meter.create_counter("shop.revenue", unit="EUR")
@@ -85,7 +108,7 @@ class Service:
             try:
                 yield span
             except ShopError as error:
-                span.record_exception(error, timestamp=clock.ns)
+                span.record_exception(error, error.attributes(), timestamp=clock.ns)
                 span.set_status(Status(StatusCode.ERROR, str(error)))
                 raise
             finally:
@@ -137,6 +160,23 @@ class Service:
             finally:
                 clock.pass_ms(network_ms)
 
+    def sample_metrics(self, clock):
+        """Takes a sample of every metric, at the clock's time. The SDK itself knows only the present."""
+        data = self.metric_reader.get_metrics_data()
+        if data is None:
+            return
+        self.started_ns = self.started_ns or clock.ns - 10**9
+        times = {"start_time_unix_nano": self.started_ns, "time_unix_nano": clock.ns}
+        for scope in data.resource_metrics[0].scope_metrics:
+            for metric in scope.metrics:
+                metric.data.data_points[:] = [dataclasses.replace(point, **times) for point in metric.data.data_points]
+        self.unsent_metrics += data.resource_metrics
+
+    def send_metrics(self):
+        if self.unsent_metrics:
+            self.metric_exporter.export(MetricsData(self.unsent_metrics))
+            self.unsent_metrics = []
+
     def providers(self):
         return (self.tracers, self.loggers, self.meters)
 
@@ -146,14 +186,14 @@ class Shop:
 
     def __init__(self, otlp_grpc, otlp_http):
         grpc = {
-            "traces": lambda: grpc_traces.OTLPSpanExporter(endpoint=otlp_grpc, insecure=True),
-            "logs": lambda: grpc_logs.OTLPLogExporter(endpoint=otlp_grpc, insecure=True),
-            "metrics": lambda: grpc_metrics.OTLPMetricExporter(endpoint=otlp_grpc, insecure=True),
+            "traces": lambda: grpc_traces.OTLPSpanExporter(endpoint=otlp_grpc, insecure=True, timeout=TIMEOUT),
+            "logs": lambda: grpc_logs.OTLPLogExporter(endpoint=otlp_grpc, insecure=True, timeout=TIMEOUT),
+            "metrics": lambda: grpc_metrics.OTLPMetricExporter(endpoint=otlp_grpc, insecure=True, timeout=TIMEOUT),
         }
         http = {
-            "traces": lambda: http_traces.OTLPSpanExporter(endpoint=f"{otlp_http}/v1/traces"),
-            "logs": lambda: http_logs.OTLPLogExporter(endpoint=f"{otlp_http}/v1/logs"),
-            "metrics": lambda: http_metrics.OTLPMetricExporter(endpoint=f"{otlp_http}/v1/metrics"),
+            "traces": lambda: http_traces.OTLPSpanExporter(endpoint=f"{otlp_http}/v1/traces", timeout=TIMEOUT),
+            "logs": lambda: http_logs.OTLPLogExporter(endpoint=f"{otlp_http}/v1/logs", timeout=TIMEOUT),
+            "metrics": lambda: http_metrics.OTLPMetricExporter(endpoint=f"{otlp_http}/v1/metrics", timeout=TIMEOUT),
         }
         half = len(SERVICES) // 2
         self.services = {
@@ -165,17 +205,18 @@ class Shop:
 
     def release(self, name, version):
         """Replaces a service with a new version."""
+        self[name].send_metrics()
         for provider in self[name].providers():
             provider.shutdown()
         self.services[name] = Service(name, version, *self[name].runs_with)
 
-    def report_metrics(self):
-        """A sample of every metric, now."""
+    def sample_metrics(self, clock):
         for service in self.services.values():
-            service.meters.force_flush()
+            service.sample_metrics(clock)
 
     def report_everything(self):
         for service in self.services.values():
+            service.send_metrics()
             for provider in service.providers():
                 provider.force_flush()
 
