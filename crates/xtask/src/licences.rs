@@ -34,6 +34,12 @@ pub fn texts() -> Result<String> {
             libraries.join(", ")
         )?;
     }
+
+    write!(text, "\n{}\nThe console contains:\n", "-".repeat(80))?;
+    for file in ["licenses.txt", "licenses-inter.txt"] {
+        let path = paths::root().join("crates/console/dist").join(file);
+        write!(text, "\n{}", fs::read_to_string(path)?)?;
+    }
     Ok(text)
 }
 
