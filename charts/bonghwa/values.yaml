@@ -195,14 +195,14 @@ single:
   terminationGracePeriodSeconds: 120
   topologySpreadConstraints: null
 
-# Preset cluster: the control plane. 1, 3 or 5; it cannot be changed later.
+# Preset cluster: the control plane.
 meta:
   # 1, 3 or 5. An upgrade may change it.
   replicas: 3
   # Before its first start, bring the catalog back from the object store: that of a single node that becomes a
   # cluster, or of a cluster whose meta is lost. Turn it off once the cluster runs.
   restore: false
-  # The name that `restore` had in 0.1.0.
+  # Like `restore`, but it reads every block's footer. It also works on a store of release 0.1.0.
   rebuild: false
   resources:
     requests: { cpu: 250m, memory: 512Mi }

@@ -228,7 +228,7 @@ spec:
     - -ec
     - |
       if [ "${BONGHWA_NODE_NAME##*-}" = 0 ] && [ ! -e /var/lib/bonghwa/rebuilt ]; then
-          bonghwa meta restore --config=/etc/bonghwa/bonghwa.yaml --target=meta
+          bonghwa meta {{ ternary "restore" "rebuild" .Values.meta.restore }} --config=/etc/bonghwa/bonghwa.yaml --target=meta
           touch /var/lib/bonghwa/rebuilt
       fi
   env:

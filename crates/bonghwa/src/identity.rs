@@ -58,7 +58,7 @@ impl Identity {
         let path = config.data_dir.join("node-incarnation");
         let previous = incarnations(&path)?;
         let identity = Identity {
-            id: crate::disk_id::of_log(&config.data_dir.join("log"), &name)?,
+            id: crate::disk_id::of_log(config, &name)?,
             name,
             incarnation: seam::random() | 1,
             previous,

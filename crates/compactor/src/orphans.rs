@@ -1,7 +1,9 @@
 //! Finds objects that the catalog does not list. One is deleted only on proof that it was never
 //! committed and never will be. Any other stays, and raises an alert.
 
-use bonghwa_cluster::{Catalog, ObjectName, Trouble};
+use std::collections::BTreeSet;
+
+use bonghwa_cluster::{Catalog, ObjectName, Trouble, object_hash};
 use bonghwa_model::Signal;
 use bonghwa_protocol::v1;
 use bonghwa_protocol::v1::command::Kind;
@@ -16,6 +18,9 @@ const LEASE: &str = "compaction/orphans";
 const MAX_OBJECTS: usize = 100_000;
 /// The subject of the note about unexplained objects.
 const SUBJECT: &str = "object_store";
+/// The record with the hashes of unexplained objects that were written in this catalog's time. A
+/// watermark that passes them later proves nothing about their rows.
+const SUSPECTS: &str = "bucket/unexplained";
 
 /// What the catalog can say about an old object.
 #[derive(Debug, PartialEq, Eq)]
@@ -45,9 +50,15 @@ pub(crate) async fn search(
     let complete_since = catalog.bucket_claim().map(|claim| claim.complete_since);
     let mut orphans = Vec::new();
     let mut unexplained = Vec::new();
+    let mut suspects = suspects(&catalog);
     for (path, written) in unlisted {
         let is_witnessed = complete_since.is_some_and(|since| since <= written);
-        match judge(&catalog, &path, is_witnessed) {
+        let hash = object_hash(&path);
+        let verdict = judge(&catalog, &path, is_witnessed && !suspects.contains(&hash));
+        if is_witnessed && verdict == Verdict::Unexplained {
+            suspects.insert(hash);
+        }
+        match verdict {
             Verdict::Keep => {}
             Verdict::Orphan => orphans.push(path),
             Verdict::Unexplained => unexplained.push(path),
@@ -58,7 +69,7 @@ pub(crate) async fn search(
     for path in &gone {
         tracing::info!(path, "deleted an upload that was never committed");
     }
-    let noted = note(commands, &catalog, &unexplained).await;
+    let noted = note(commands, &catalog, &unexplained, &suspects).await;
     commands.release(LEASE).await;
     deleted.and(noted).map(|()| gone.len() as u64)
 }
@@ -130,10 +141,19 @@ fn was_removed(catalog: &Catalog, partition: &str) -> bool {
     known.any(|(other, later)| other == signal && later > number)
 }
 
+fn suspects(catalog: &Catalog) -> BTreeSet<u64> {
+    let Some(record) = catalog.records().get(SUSPECTS) else {
+        return BTreeSet::new();
+    };
+    let (hashes, _) = record.as_chunks();
+    hashes.iter().copied().map(u64::from_le_bytes).collect()
+}
+
 async fn note(
     commands: &Commands,
     catalog: &Catalog,
     unexplained: &[String],
+    suspects: &BTreeSet<u64>,
 ) -> Result<(), CompactorError> {
     metrics::UNEXPLAINED.set(unexplained.len() as i64);
     let message = unexplained.first().map(|first| {
@@ -144,16 +164,23 @@ async fn note(
         )
     });
     let noted = catalog.troubles(Trouble::Objects).next();
+    let is_noted =
+        noted.map(|(_, noted)| noted) == message.as_deref() && *suspects == self::suspects(catalog);
     // Without a claim, the cluster may have nodes that cannot read records.
-    if noted.map(|(_, noted)| noted) == message.as_deref() || catalog.bucket_claim().is_none() {
+    if is_noted || catalog.bucket_claim().is_none() {
         return Ok(());
     }
 
     for path in unexplained {
         tracing::warn!(path, "the catalog does not list this block, and it is kept");
     }
+    let hashes = suspects.iter().flat_map(|hash| hash.to_le_bytes());
+    let suspects = v1::Record {
+        key: SUSPECTS.into(),
+        value: hashes.collect(),
+    };
     let write = v1::WriteRecords {
-        records: vec![Trouble::Objects.note(SUBJECT, message)],
+        records: vec![Trouble::Objects.note(SUBJECT, message), suspects],
         ..Default::default()
     };
     match commands.run(Kind::WriteRecords(write)).await? {

@@ -44,7 +44,7 @@ pub use bucket::{
 };
 pub use control::ControlOptions;
 pub use error::MetaError;
-pub use members::belongs_in_group;
+pub use members::{belongs_in_group, members_can_change};
 pub use meta::{GROUP, Meta, MetaOptions};
 pub use names::PartitionName;
 pub use placement::PlacementOptions;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bonghwa_cluster::{Catalog, seam};
+use bonghwa_cluster::{Catalog, node_id, seam};
 use bonghwa_protocol::v1::NodeState;
 use bonghwa_protocol::{level, v1};
 use bonghwa_replog::{Group, Member, Membership, NodeId};
@@ -63,14 +63,18 @@ pub fn belongs_in_group(node: &v1::Node) -> bool {
     node.has_role("meta") && !is_leaving && node.former_name().is_none()
 }
 
+/// Returns whether all meta nodes run a release that can change the group's members.
+pub fn members_can_change(catalog: &Catalog) -> bool {
+    let mut metas = catalog.nodes().filter(|node| node.has_role("meta"));
+    metas.all(|node| node.state() == NodeState::Lost || node.feature_level() >= level::MEMBERSHIP)
+}
+
 fn next_step(catalog: &Catalog, membership: &Membership) -> Option<Step> {
-    let metas = || catalog.nodes().filter(|node| node.has_role("meta"));
-    if metas()
-        .any(|node| node.state() != NodeState::Lost && node.feature_level() < level::MEMBERSHIP)
-    {
+    if !members_can_change(catalog) {
         return None;
     }
 
+    let metas = || catalog.nodes().filter(|node| node.has_role("meta"));
     let members = &membership.members;
     let joins =
         |node: &v1::Node| belongs_in_group(node) && node.effective_state() == NodeState::Active;
@@ -126,7 +130,8 @@ fn leaves(catalog: &Catalog, member: &Member, able: &[&Member]) -> bool {
             None => !belongs_in_group(node),
         },
         // It has not registered yet, or an older release has forgotten it after it lost its disk.
-        None => others.any(|other| other.address == member.address),
+        None => others
+            .any(|other| other.address == member.address || node_id(&other.name) == member.node),
     }
 }
 

@@ -198,9 +198,13 @@ impl Meta {
         }
         // A lost disk can never be upgraded, so it must not block its own replacement.
         let is_replaced = |node: &v1::Node| {
-            let replaces =
-                matches!(&command.kind, Some(Kind::TakeName(take)) if take.name == node.name);
-            replaces || node.former_name().is_some()
+            let Some(Kind::TakeName(take)) = &command.kind else {
+                return node.former_name().is_some();
+            };
+            // An upgrade leaves such nodes behind, because their pods get new names.
+            let has_disk = node.has_role("meta") || node.has_role("ingester");
+            let is_gone = !has_disk && node.effective_state() != v1::NodeState::Active;
+            take.name == node.name || is_gone || node.former_name().is_some()
         };
         let mut nodes = catalog.nodes().filter(|node| !is_replaced(node));
         let older = nodes.find(|node| node.feature_level() < level);

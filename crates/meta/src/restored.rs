@@ -66,6 +66,16 @@ impl State {
         }
     }
 
+    /// Returns this state without the list of blocks that the compactor may delete.
+    pub(crate) fn without_garbage(&self) -> State {
+        let mut snapshot = self.catalog.snapshot();
+        snapshot.garbage.clear();
+        State {
+            catalog: Catalog::from_snapshot(&snapshot),
+            ..self.clone()
+        }
+    }
+
     /// Returns this state with one more record.
     pub(crate) fn with_record(&self, record: v1::Record) -> State {
         let mut snapshot = self.catalog.snapshot();

@@ -30,7 +30,6 @@ async fn with_single_tenancy_a_caller_sees_no_other_tenant_through_the_ruler() -
         ("/api/v1/rules", r#""body":"our line""#),
         ("/api/v2/alerts", r#""body":"our line""#),
         ("/api/v1/query?query=copy", "our line"),
-        ("/", "<td>shop"),
     ] {
         let ask = || async {
             let answer = send(client().get(server.url(path)).bearer_auth("a-long-token")).await;

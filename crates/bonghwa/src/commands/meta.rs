@@ -54,6 +54,14 @@ pub async fn restore(config: Config, flags: RestoreFlags, source: Source) -> Res
             );
         };
         bucket.wait_until_abandoned(waiting).await?;
+        // `meta rebuild` has never asked for this.
+        if source == Source::Backup && bucket.is_used_without_claim().await? {
+            bail!(
+                "object_store: {} was written by release 0.1.0, which does not show whether it still runs, and \
+                 nothing was restored: stop that cluster, and add --force",
+                bucket.url
+            );
+        }
     }
     // A first run shows any failure while the store still has its old owner.
     let mut recovery = Recovery::new(bucket.clone());
@@ -101,7 +109,7 @@ fn set_log_aside(config: &Config, has_catalog: bool) -> Result<()> {
 }
 
 async fn store(config: &Config, name: &str, state: &State) -> Result<()> {
-    let id = disk_id::of_log(&config.data_dir.join("log"), name)?;
+    let id = disk_id::of_log(config, name)?;
     let (host, _) = node::open_log(config, id, &RemoteOptions::default())?;
     let members = BTreeMap::from([(id, config.grpc_listen.clone())]);
     let meta = Meta::open(&host, MetaOptions::new(members, true)).await?;
@@ -118,6 +126,11 @@ async fn store(config: &Config, name: &str, state: &State) -> Result<()> {
 fn report(recovered: &Recovered) {
     for error in &recovered.damaged {
         println!("left out: {error}");
+    }
+    for path in &recovered.missing {
+        println!(
+            "missing: {path}: the backup lists it; its rows are lost unless a newer block has them"
+        );
     }
     for orphan in &recovered.left_out {
         println!("left out: {}: {}", orphan.path, orphan.reason);

@@ -34,6 +34,7 @@ impl Node {
         let mut tasks = Vec::new();
         let node = join(config, &member, doors, &remote, &mut tasks).await?;
         let ingester = node.ingester().await?;
+        node.ownership.claim(node.local_meta.as_deref()).await?;
         let local = ingester
             .clone()
             .map(|ingester| (member.identity.id, ingester as Arc<dyn IngesterClient>));

@@ -51,22 +51,23 @@ impl Ownership {
             node: member.identity.name.clone(),
             interval: config.cluster.backup_interval.0,
         };
-        let keeper = Keeper::new(meta.clone(), bucket, options);
-        let verdict = match (meta.is_leader(), meta.catalog().bucket_claim()) {
-            (true, None) => Ok(first_claim(&keeper).await),
-            (true, Some(_)) => seam::timeout(PATIENCE, keeper.claim()).await,
-            (false, _) => seam::timeout(PATIENCE, fence.check()).await,
-        };
-        match verdict {
-            Ok(Err(error)) if error.is_final() => return Err(error.into()),
-            Ok(Err(error)) => {
-                tracing::info!(%error, "the claim on the object store is checked later")
-            }
-            Ok(Ok(())) | Err(_) => {}
-        }
+        refuse_if_final(seam::timeout(PATIENCE, fence.check()).await.ok())?;
         Ok(Ownership {
             fence: Some(fence),
-            keeper: Some(keeper),
+            keeper: Some(Keeper::new(meta, bucket, options)),
+        })
+    }
+
+    /// Writes a claim, if this node leads meta. That locks out every other copy of the data
+    /// directory. So it must follow the ingester's start, which finds out if this copy is old.
+    pub async fn claim(&self, meta: Option<&Meta>) -> Result<()> {
+        let leader = meta.filter(|meta| meta.is_leader());
+        let Some((keeper, meta)) = self.keeper.as_ref().zip(leader) else {
+            return Ok(());
+        };
+        refuse_if_final(match meta.catalog().bucket_claim() {
+            None => Some(first_claim(keeper).await),
+            Some(_) => seam::timeout(PATIENCE, keeper.claim()).await.ok(),
         })
     }
 
@@ -105,6 +106,18 @@ impl Ownership {
             Err(_) => tracing::warn!("meta has written no last backup within {PATIENCE:?}"),
         }
     }
+}
+
+/// `None` stands for a store that has not answered in time.
+fn refuse_if_final(verdict: Option<Result<(), BucketError>>) -> Result<()> {
+    match verdict {
+        Some(Err(error)) if error.is_final() => return Err(error.into()),
+        Some(Err(error)) => {
+            tracing::info!(%error, "the claim on the object store is checked later")
+        }
+        Some(Ok(())) | None => {}
+    }
+    Ok(())
 }
 
 /// Of two clusters that start on one empty prefix, the loser must find out before it takes writes.

@@ -4,7 +4,7 @@
 use std::sync::atomic::Ordering;
 
 use bonghwa_cluster::Catalog;
-use bonghwa_meta::{GROUP, belongs_in_group};
+use bonghwa_meta::{GROUP, belongs_in_group, members_can_change};
 use bonghwa_protocol::v1::{self, NodeState, PartitionState};
 
 use super::Node;
@@ -32,6 +32,10 @@ impl Node {
             .members()
             .iter()
             .any(|member| member.node == own && member.votes);
+        // It gets its vote only after the upgrade, which must therefore go on.
+        if !votes && !members_can_change(catalog) {
+            return None;
+        }
         (!votes || !meta.has_caught_up()).then(|| GROUP.to_owned())
     }
 

@@ -130,12 +130,14 @@ impl History {
                 .free_bytes
                 .iter()
                 .filter(|(time, _)| (from..=from + DISK_CYCLE).contains(time));
-            cycle.map(|(_, free)| *free).max()
+            cycle.max_by_key(|(_, free)| *free).copied()
         };
 
-        let left = best(began + apart)?;
-        let used = best(began)?.checked_sub(left).filter(|used| *used > 0)?;
-        Some(left as f64 / used as f64 * apart.as_secs_f64() / HOUR.as_secs_f64())
+        let (earlier, had) = best(began)?;
+        let (later, left) = best(began + apart)?;
+        let used = had.checked_sub(left).filter(|used| *used > 0)?;
+        let took = later.saturating_sub(earlier).max(apart);
+        Some(left as f64 / used as f64 * took.as_secs_f64() / HOUR.as_secs_f64())
     }
 }
 

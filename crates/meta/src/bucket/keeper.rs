@@ -217,6 +217,13 @@ impl Keeper {
         version: u64,
         backup: &mut LastBackup,
     ) -> Result<(), BucketError> {
+        // Another leader may have claimed meanwhile, and its token must stay.
+        self.meta.confirm_leader().await?;
+        let noted = self.meta.catalog().bucket_claim();
+        if noted.is_none_or(|noted| noted.tokens != own.tokens) {
+            return Ok(());
+        }
+
         let interval = self.options.interval.max(backup.pause);
         own.backed_up_version = version;
         own.backed_up_at = seam::unix_nanos();

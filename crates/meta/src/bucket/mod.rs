@@ -72,6 +72,17 @@ impl Bucket {
         }
     }
 
+    /// Returns whether the bucket has blocks, but no catalog has ever claimed it.
+    pub async fn is_used_without_claim(&self) -> Result<bool, BucketError> {
+        if self.newest_claim().await?.claim.is_some() {
+            return Ok(false);
+        }
+        match self.check_unused().await {
+            Err(BucketError::HasBlocks { .. }) => Ok(true),
+            checked => checked.map(|()| false),
+        }
+    }
+
     async fn list(&self, folder: &str) -> Result<Vec<ObjectMeta>, BucketError> {
         let objects = self.store.list(Some(&folder.into())).try_collect().await;
         objects.map_err(|source| self.failed(folder, source))

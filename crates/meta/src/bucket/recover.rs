@@ -41,6 +41,8 @@ pub struct Recovered {
     pub left_out: Vec<Orphan>,
     /// The objects that are no readable blocks.
     pub damaged: Vec<BlockError>,
+    /// The paths of the backup's blocks that the bucket no longer has, or has damaged.
+    pub missing: Vec<String>,
 }
 
 /// Recovers the state of one bucket. It keeps the footers, so that a second run is quick.
@@ -92,15 +94,7 @@ impl Recovery {
         }
 
         let all = self.read(objects.iter().collect()).await?;
-        let order = paths(&all.blocks);
-        let rebuilt = rebuild(all.blocks);
-        Ok(Recovered {
-            state: base.restored(rebuilt.catalog, &order),
-            backup_time,
-            source: Source::Footers,
-            left_out: rebuilt.orphans,
-            damaged: all.damaged,
-        })
+        Ok(choose_by_footers(&base, all, backup_time))
     }
 
     /// Returns the newest backup that can be read, and its time.
@@ -182,19 +176,139 @@ fn catch_up(base: &State, new: Footers, backup_time: Option<i64>) -> Recovered {
     rebuilt.catalog.blocks.extend(listed);
     rebuilt
         .orphans
-        .extend(others.into_iter().map(|block| Orphan {
-            path: block.path,
-            reason: "its rows are in other blocks".into(),
-        }));
+        .extend(others.into_iter().map(held_by_others));
     Recovered {
         state: base.restored(rebuilt.catalog, &order),
         backup_time,
         source: Source::Backup,
         left_out: rebuilt.orphans,
         damaged: new.damaged,
+        missing: Vec::new(),
+    }
+}
+
+/// Chooses among all blocks of the bucket.
+fn choose_by_footers(base: &State, all: Footers, backup_time: Option<i64>) -> Recovered {
+    let order = paths(&all.blocks);
+    let readable: HashSet<&String> = order.iter().collect();
+    let listed = base.catalog().blocks().map(|block| block.path.clone());
+    let missing: Vec<String> = listed.filter(|path| !readable.contains(path)).collect();
+
+    // If the backup is whole, a compaction of its rows that it does not list adds nothing, and may
+    // never have been committed. It stays only as the source of a later one.
+    let is_whole = backup_time.is_some() && missing.is_empty();
+    let is_unlisted = |block: &v1::Block| base.catalog().block(&block.path).is_none();
+    let unlisted = all.blocks.iter().filter(|block| is_unlisted(block));
+    let origins = unlisted.flat_map(|block| &block.origin);
+    let sources: HashSet<u64> = origins.flat_map(|origin| origin.replaces.clone()).collect();
+    let adds_nothing = |block: &v1::Block| {
+        is_whole
+            && block.level > 0
+            && is_unlisted(block)
+            && base.has_flushed_sources_of(block)
+            && !sources.contains(&object_hash(&block.path))
+    };
+    let (spare, blocks): (Vec<_>, Vec<_>) = all.blocks.into_iter().partition(adds_nothing);
+    let mut rebuilt = rebuild(blocks);
+    rebuilt
+        .orphans
+        .extend(spare.into_iter().map(held_by_others));
+
+    let mut state = base.restored(rebuilt.catalog, &order);
+    if !missing.is_empty() {
+        // Replaced blocks may be the only copy of the missing rows.
+        state = state.without_garbage();
+    }
+    Recovered {
+        state,
+        backup_time,
+        source: Source::Footers,
+        left_out: rebuilt.orphans,
+        damaged: all.damaged,
+        missing,
+    }
+}
+
+fn held_by_others(block: v1::Block) -> Orphan {
+    Orphan {
+        path: block.path,
+        reason: "its rows are in other blocks".into(),
     }
 }
 
 fn paths(blocks: &[v1::Block]) -> Vec<String> {
     blocks.iter().map(|block| block.path.clone()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use bonghwa_cluster::Catalog;
+
+    use super::*;
+
+    /// Returns a block with the first nine positions of a log.
+    fn compacted(path: &str, compaction: u64, source: &str) -> v1::Block {
+        let origin = v1::Origin {
+            compaction,
+            ordinal: 0,
+            blocks: 1,
+            replaces: vec![object_hash(source)],
+            positions: vec![v1::Positions {
+                partition: "logs-0001".into(),
+                from: 0,
+                to: 9,
+            }],
+        };
+        v1::Block {
+            path: path.into(),
+            signal: v1::Signal::Logs.into(),
+            level: 1,
+            origin: Some(origin),
+            ..Default::default()
+        }
+    }
+
+    /// Recovers a bucket whose backup lists the block `listed`, which has replaced `source`.
+    fn recover(in_bucket: Vec<v1::Block>) -> Recovered {
+        let catalog = Catalog::from_snapshot(&v1::Snapshot {
+            partitions: vec![v1::Partition {
+                name: "logs-0001".into(),
+                signal: v1::Signal::Logs.into(),
+                watermark: 9,
+                ..Default::default()
+            }],
+            blocks: vec![compacted("listed", 1, "source")],
+            garbage: vec![v1::Garbage {
+                path: "source".into(),
+                removed_at: 1,
+            }],
+            ..Default::default()
+        });
+        let backup = State {
+            catalog,
+            ..State::default()
+        };
+        let footers = Footers {
+            blocks: in_bucket,
+            damaged: Vec::new(),
+        };
+        choose_by_footers(&backup, footers, Some(1))
+    }
+
+    #[test]
+    fn an_upload_that_was_never_committed_does_not_double_the_rows_of_a_backup() {
+        let uncommitted = compacted("uncommitted", 2, "a block that is long gone");
+        let recovered = recover(vec![uncommitted, compacted("listed", 1, "source")]);
+        let catalog = recovered.state.catalog();
+        let blocks: Vec<_> = catalog.blocks().map(|block| block.path.as_str()).collect();
+        assert_eq!(blocks, ["listed"]);
+        assert!(catalog.is_garbage("source"));
+    }
+
+    #[test]
+    fn the_source_of_a_missing_block_is_not_deleted() {
+        let recovered = recover(Vec::new());
+        assert_eq!(recovered.missing, ["listed"]);
+        assert!(!recovered.state.catalog().is_garbage("source"));
+    }
 }

@@ -81,6 +81,7 @@ impl Takeover {
         // A backup knows every commit before it, and the recovery has judged every later object.
         // Blocks that were chosen by their footers give no such proof.
         if recovered.source == Source::Backup
+            && recovered.damaged.is_empty()
             && let Some(previous) = recovered.state.catalog().bucket_claim()
         {
             own.complete_since = previous.complete_since;
