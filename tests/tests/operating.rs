@@ -323,7 +323,7 @@ async fn the_pages_tell_how_the_node_is() -> Result<()> {
         .text()
         .await?;
     ensure!(
-        page.contains("<h2>Partitions</h2>") && page.contains("<td>active</td>"),
+        page.contains("<h2>partitions</h2>") && page.contains("<td>active</td>"),
         "{page}"
     );
     server.stop().await

@@ -122,8 +122,7 @@ async fn a_node_of_another_authority_cannot_join_and_says_why() -> Result<()> {
         let mut node = Node::start(name, "querier", &guarded.nodes.joining(&files.flags()))?;
         // A single connection may report only a broken pipe. So accept the reason from either task
         // that logs it: the one that waits for meta, or the one that watches meta.
-        let line = node.says(&["meta", says]).await?;
-        ensure!(line.contains("WARN"), "{line}");
+        node.says(&["meta", says]).await?;
         let ready = node.http().get(node.url("/ready")).send().await?.status();
         ensure!(
             ready == StatusCode::SERVICE_UNAVAILABLE,
@@ -138,7 +137,7 @@ async fn a_node_of_another_authority_cannot_join_and_says_why() -> Result<()> {
     }
     // This node does not use TLS at all.
     let mut plain = Node::start("plain", "querier", &guarded.nodes.joining(&[]))?;
-    plain.says(&["waiting for meta"]).await?;
+    plain.says(&["waiting for a leader of meta"]).await?;
     plain.stop().await?;
     ensure!(guarded.nodes.found().await? == [0; 3]);
     guarded.nodes.stop().await

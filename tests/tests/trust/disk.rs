@@ -57,6 +57,9 @@ async fn a_full_disk_loses_nothing(on: On) -> Result<()> {
     let (seed, ballast) = (seed::draw("disk"), Path::new(&disk).join("ballast"));
     let (mut server, oracle) = (on.server().await?, Arc::<Oracle>::default());
     server.stop().await?;
+    let mut copy = Command::new("cp");
+    copy.arg("-aT").arg(server.data_dir()).arg(&disk);
+    ensure!(copy.status()?.success());
     fs::remove_dir_all(server.data_dir())?;
     std::os::unix::fs::symlink(&disk, server.data_dir())?;
     server.restart().await?;

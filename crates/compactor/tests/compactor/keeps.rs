@@ -372,7 +372,7 @@ fn a_stricter_retention_can_be_undone_for_a_day() {
         };
         let mistake = Some(Duration::from_secs(13 * 60));
         assert_eq!(rows_after(0, None).await, all);
-        assert_eq!(world.catalog().records().bytes(), 0);
+        assert_eq!(world.catalog().records().get("retention/v1"), None);
 
         assert_eq!(rows_after(1, mistake).await, all);
         assert_eq!(rows_after(24, mistake).await, all);

@@ -240,7 +240,11 @@ async fn three_nodes_lose_their_leader() {
         .execute(command(register("n9", 9)))
         .await
         .unwrap_err();
-    let address = format!("m{}:7801", nodes[leader].host.node());
+    // Only node 1 has registered, and its registered address is the newer one.
+    let address = match nodes[leader].host.node() {
+        1 => "n1:7801".into(),
+        id => format!("m{id}:7801"),
+    };
     assert_eq!(
         told.kind,
         RpcErrorKind::NotLeader {
