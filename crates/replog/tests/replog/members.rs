@@ -57,7 +57,7 @@ async fn start(id: NodeId, network: &Arc<LocalNetwork>) -> (Arc<Host>, Arc<Group
     (host, group, ledger)
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_new_member_gets_a_large_snapshot_in_pieces_and_takes_over() {
     let network = LocalNetwork::new();
     let (_first_host, first, first_ledger) = start(1, &network).await;
