@@ -264,7 +264,10 @@ async fn a_restore_brings_back_settings_and_later_flushes_but_no_deleted_line() 
     send(&restored.sender(), &oracle, 10).await?;
     oracle.check(&restored.sql()).await?;
     let lines = lines_of_the_bank(&restored).await?;
-    ensure!(lines.lines().eq(["body", "card of a later line", "kept"]), "{lines:?}");
+    ensure!(
+        lines.lines().eq(["body", "card of a later line", "kept"]),
+        "{lines:?}"
+    );
     for (path, words) in [
         ("/api/v2/silences", "moving house"),
         ("/mimir/prometheus/config/v1/rules", "NoOrders"),

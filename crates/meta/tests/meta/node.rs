@@ -229,7 +229,9 @@ async fn three_nodes_lose_their_leader() {
     };
     let router = Arc::new(MetaRouter::new(clients(&nodes)).with_patience(LONG));
     let view = ClusterView::follow(router.clone());
-    found(&*router).await;
+    // A member that registers without the role `meta` would leave the group.
+    run(&*router, register("n7", 7)).await;
+    run(&*router, create(v1::Signal::Logs, &[7])).await;
     let version = flushes(&*router, 0..10).await;
     view.wait_for_version(version, LONG).await.unwrap();
 
@@ -240,11 +242,7 @@ async fn three_nodes_lose_their_leader() {
         .execute(command(register("n9", 9)))
         .await
         .unwrap_err();
-    // Only node 1 has registered, and its registered address is the newer one.
-    let address = match nodes[leader].host.node() {
-        1 => "n1:7801".into(),
-        id => format!("m{id}:7801"),
-    };
+    let address = format!("m{}:7801", nodes[leader].host.node());
     assert_eq!(
         told.kind,
         RpcErrorKind::NotLeader {
