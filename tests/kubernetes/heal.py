@@ -76,13 +76,15 @@ def lose_everything(release):
         "createdBy": "a test",
         "comment": "moving house",
     }
+    release.upgrade({"alarms.enabled": "true"})
+    until("a ruler answers", lambda: release.call("api:7800", "/api/v2/silences"))
     release.call("api:7800", "/api/v2/silences", json.dumps(silence).encode())
     release.call("api:7800", "/admin/flush", b"")
     # The silence is in the next backup.
     time.sleep(65)
     release.uninstall()
     release.upgrade({"meta.restore": "true"})
-    assert "moving house" in release.call("api:7800", "/api/v2/silences"), "the silence is lost"
+    until("the silence is back", lambda: "moving house" in release.call("api:7800", "/api/v2/silences"))
 
 
 # Each event's name, what it does, whether it runs under load, and whether it is a rollout.
