@@ -1,6 +1,6 @@
 //! A client for a group of meta nodes. Commands go to the leader, and watches to any live node.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -10,7 +10,7 @@ use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use parking_lot::Mutex;
 
-use crate::{Backoff, seam};
+use crate::{Backoff, ClusterView, seam};
 
 /// A meta node and its HOST:PORT.
 type MetaNode = (String, Arc<dyn MetaClient>);
@@ -23,6 +23,8 @@ pub struct MetaRouter {
     /// The address of the meta node in this process.
     local: Option<String>,
     remotes: Option<Remotes>,
+    /// Weak, because the view follows meta through this router.
+    view: OnceLock<Weak<ClusterView>>,
     patience: Duration,
 }
 
@@ -39,6 +41,7 @@ impl MetaRouter {
             nodes: Mutex::new(nodes),
             local: None,
             remotes: None,
+            view: OnceLock::new(),
             patience: Duration::from_secs(10),
         }
     }
@@ -75,6 +78,37 @@ impl MetaRouter {
         self
     }
 
+    /// Also takes the addresses of meta nodes from this catalog. After a rolling restart, a DNS
+    /// cache may hold only dead addresses.
+    pub fn follow(&self, view: &Arc<ClusterView>) {
+        // The view is set only once, when the node opens.
+        let _ = self.view.set(Arc::downgrade(view));
+    }
+
+    /// Returns the addresses that the meta nodes have registered.
+    fn registered(&self) -> Vec<String> {
+        let Some(view) = self.view.get().and_then(Weak::upgrade) else {
+            return Vec::new();
+        };
+        let catalog = view.current();
+        let metas = catalog.nodes().filter(|node| node.has_role("meta"));
+        metas.map(|node| node.address.clone()).collect()
+    }
+
+    /// Returns the nodes to try: the one that answered last, the registered ones, and the rest.
+    fn candidates(&self) -> Vec<MetaNode> {
+        let registered = self.registered();
+        for address in &registered {
+            // An address that is not HOST:PORT leaves the others to try.
+            let _ = self.learn(address);
+        }
+        let mut nodes = self.nodes.lock().clone();
+        if let Some(later) = nodes.get_mut(1..) {
+            later.sort_by_key(|(address, _)| !registered.contains(address));
+        }
+        nodes
+    }
+
     /// Adds a new node, if this router can open connections.
     fn learn(&self, address: &str) -> Result<(), RpcError> {
         let Some(remotes) = &self.remotes else {
@@ -91,7 +125,7 @@ impl MetaRouter {
     /// Resolves the seeds again, since the nodes behind a name can change.
     async fn look_up(&self) {
         let Some(remotes) = &self.remotes else { return };
-        let mut found: Vec<String> = Vec::new();
+        let mut found = self.registered();
         for seed in &remotes.seeds {
             match tokio::net::lookup_host(seed.as_str())
                 .await
@@ -132,7 +166,7 @@ impl MetaRouter {
         let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
         let mut last = no_nodes();
         loop {
-            let mut queue = self.nodes.lock().clone();
+            let mut queue = self.candidates();
             queue.reverse();
             let mut left = 2 * queue.len().max(1);
             while let Some((address, node)) = queue.pop().filter(|_| left > 0) {
@@ -229,8 +263,7 @@ impl MetaClient for MetaRouter {
         from_version: u64,
     ) -> Result<BoxStream<'static, Result<v1::Event, RpcError>>, RpcError> {
         let mut last = no_nodes();
-        let nodes = self.nodes.lock().clone();
-        for (_, node) in nodes {
+        for (_, node) in self.candidates() {
             match node.watch(from_version).await {
                 Ok(events) => return Ok(events),
                 Err(error) => last = error,

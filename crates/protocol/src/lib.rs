@@ -2,6 +2,7 @@
 //! client and server for each trait. Callers hold an `Arc<dyn ...>` and do not know whether the
 //! role is local or remote.
 
+mod dial;
 mod error;
 mod graph;
 mod ingester;

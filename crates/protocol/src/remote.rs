@@ -18,7 +18,7 @@ use crate::v1::meta_client::MetaClient as MetaStub;
 use crate::v1::service_graph_client::ServiceGraphClient as GraphStub;
 use crate::{
     ClientTls, EncodedBatch, GraphClient, IngesterClient, MAX_MESSAGE_BYTES, MetaClient, RpcError,
-    ipc, v1,
+    dial, ipc, v1,
 };
 
 /// The flow-control window of a stream.
@@ -63,9 +63,12 @@ impl Default for RemoteOptions {
 /// called inside a Tokio runtime.
 pub fn connect(address: &str, options: &RemoteOptions) -> Result<Channel, RpcError> {
     let endpoint = endpoint(address, options)?;
-    Ok(match &options.tls {
-        Some(tls) => tls.channel(&endpoint),
-        None => endpoint.connect_lazy(),
+    let timeout = options.connect_timeout;
+    Ok(match options.tls.clone() {
+        Some(tls) => dial::channel(&endpoint, timeout, move |uri| {
+            tls.clone().connect(uri, timeout)
+        }),
+        None => dial::channel(&endpoint, timeout, move |uri| dial::tcp(uri, timeout)),
     })
 }
 
@@ -78,7 +81,6 @@ fn endpoint(address: &str, options: &RemoteOptions) -> Result<Endpoint, RpcError
     // With `https`, tonic would start a handshake of its own.
     let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(wrong)?;
     Ok(endpoint
-        .connect_timeout(options.connect_timeout)
         .http2_keep_alive_interval(options.keep_alive)
         .keep_alive_timeout(options.keep_alive)
         .keep_alive_while_idle(true)

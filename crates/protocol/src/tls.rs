@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use bonghwa_seam as seam;
 use futures::{Stream, StreamExt, TryStreamExt};
-use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
@@ -19,7 +18,9 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName}
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore, ServerConfig, crypto};
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
-use tonic::transport::{Channel, Endpoint, Uri};
+use tonic::transport::Uri;
+
+use crate::dial;
 
 /// How long a caller may take to show its certificate.
 const HANDSHAKE: Duration = Duration::from_secs(10);
@@ -165,22 +166,17 @@ impl std::fmt::Debug for Reloading {
 }
 
 impl ClientTls {
-    /// Returns a channel that connects on first use, and again after each loss.
-    pub(crate) fn channel(&self, endpoint: &Endpoint) -> Channel {
-        let tls = self.clone();
-        endpoint.connect_with_connector_lazy(tower::service_fn(move |uri| {
-            let tls = tls.clone();
-            Box::pin(async move { tls.connect(uri).await.map(TokioIo::new) })
-        }))
-    }
-
-    async fn connect(&self, uri: Uri) -> io::Result<client::TlsStream<TcpStream>> {
+    /// Opens a connection, and does the handshake.
+    pub(crate) async fn connect(
+        self,
+        uri: Uri,
+        timeout: Duration,
+    ) -> io::Result<client::TlsStream<TcpStream>> {
         let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
         let name = self.0.files.server_name.as_deref().unwrap_or(host);
         let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
         let connector = self.0.current().await.connector;
-        let stream = TcpStream::connect((host, uri.port_u16().unwrap_or(443))).await?;
-        stream.set_nodelay(true)?;
+        let stream = dial::tcp(uri, timeout).await?;
         connector.connect(name, stream).await
     }
 }

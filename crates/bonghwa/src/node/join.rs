@@ -129,7 +129,8 @@ impl Joining<'_> {
             Some(Entry::Join) | None => {}
         }
 
-        let meta = self.router(roles)?;
+        let router = Arc::new(self.router(roles)?);
+        let meta: Arc<dyn MetaClient> = router.clone();
         let local_failed = async {
             match &self.local_meta {
                 Some(local) => local.failed().await,
@@ -141,6 +142,7 @@ impl Joining<'_> {
             error = local_failed => return Err(error).context("a log failed for good"),
             view = self.follow(&meta) => view,
         };
+        router.follow(&view);
         if let Some((_, transport)) = &self.log {
             transport.follow(view.clone());
         }
@@ -206,21 +208,16 @@ impl Joining<'_> {
         Ok(())
     }
 
-    fn router(&self, roles: &Roles) -> Result<Arc<dyn MetaClient>> {
+    fn router(&self, roles: &Roles) -> Result<MetaRouter> {
         let remote = self.remote.clone();
         if !roles.has("meta") {
-            return Ok(Arc::new(MetaRouter::connect(
-                &self.config.join_addresses(),
-                remote,
-            )?));
+            return Ok(MetaRouter::connect(&self.config.join_addresses(), remote)?);
         }
         let address = &self.member.address;
         let mut others = self.config.meta_peer_addresses();
         others.retain(|peer| peer != address);
         let router = MetaRouter::connect(&others, remote)?;
-        Ok(Arc::new(
-            router.with_local(address, self.doors.meta.clone()),
-        ))
+        Ok(router.with_local(address, self.doors.meta.clone()))
     }
 
     /// Returns a copy of the catalog that has caught up with meta's leader.

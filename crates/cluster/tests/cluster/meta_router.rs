@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use bonghwa_cluster::MetaRouter;
+use bonghwa_cluster::{Catalog, ClusterView, MetaRouter};
 use bonghwa_protocol::{MetaClient, RpcError, RpcErrorKind, v1};
 use futures::StreamExt;
 use futures::stream::BoxStream;
@@ -137,4 +137,24 @@ async fn without_a_leader_it_gives_up() {
     let empty = MetaRouter::new(vec![]).with_patience(Duration::from_secs(1));
     assert_eq!(run(&empty, seal()).await, Err(RpcErrorKind::Unavailable));
     assert!(empty.watch(0).await.is_err());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_registered_address_is_tried_before_one_that_only_dns_knows() {
+    let dead = || vec![Some(RpcErrorKind::Unreachable)];
+    let (router, asked) = router([dead(), dead(), vec![None]]);
+    let restarted = v1::Node {
+        id: 3,
+        address: "m3:7801".into(),
+        roles: vec!["meta".into()],
+        ..Default::default()
+    };
+    let view = ClusterView::fixed(Catalog::from_snapshot(&v1::Snapshot {
+        nodes: vec![restarted],
+        ..Default::default()
+    }));
+    router.follow(&view);
+
+    assert_eq!(run(&router, seal()).await, Ok(3));
+    assert_eq!(*asked.lock(), [1, 3]);
 }
