@@ -16,7 +16,7 @@ from opentelemetry.exporter.otlp.proto.http import trace_exporter as http_traces
 from opentelemetry.sdk._logs import LoggerProvider
 from opentelemetry.sdk._logs.export import BatchLogRecordProcessor
 from opentelemetry.sdk.metrics import MeterProvider
-from opentelemetry.sdk.metrics.export import InMemoryMetricReader, MetricsData
+from opentelemetry.sdk.metrics.export import InMemoryMetricReader
 from opentelemetry.sdk.resources import Resource
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import BatchSpanProcessor
@@ -88,7 +88,6 @@ class Service:
         self.metric_exporter = exporters["metrics"]()
         self.meters = MeterProvider([self.metric_reader], resource)
         self.started_ns = None
-        self.unsent_metrics = []
         self.tracer = self.tracers.get_tracer("shop", version)
         self.logger = self.loggers.get_logger("shop", version)
         meter = self.meters.get_meter("shop", version)
@@ -161,7 +160,7 @@ class Service:
                 clock.pass_ms(network_ms)
 
     def sample_metrics(self, clock):
-        """Takes a sample of every metric, at the clock's time. The SDK itself knows only the present."""
+        """Sends a sample of every metric, at the clock's time. The SDK itself knows only the present."""
         data = self.metric_reader.get_metrics_data()
         if data is None:
             return
@@ -170,12 +169,8 @@ class Service:
         for scope in data.resource_metrics[0].scope_metrics:
             for metric in scope.metrics:
                 metric.data.data_points[:] = [dataclasses.replace(point, **times) for point in metric.data.data_points]
-        self.unsent_metrics += data.resource_metrics
-
-    def send_metrics(self):
-        if self.unsent_metrics:
-            self.metric_exporter.export(MetricsData(self.unsent_metrics))
-            self.unsent_metrics = []
+        # Each sample needs its own request, because the exporter keeps one entry for each resource.
+        self.metric_exporter.export(data)
 
     def providers(self):
         return (self.tracers, self.loggers, self.meters)
@@ -205,7 +200,6 @@ class Shop:
 
     def release(self, name, version):
         """Replaces a service with a new version."""
-        self[name].send_metrics()
         for provider in self[name].providers():
             provider.shutdown()
         self.services[name] = Service(name, version, *self[name].runs_with)
@@ -216,7 +210,6 @@ class Shop:
 
     def report_everything(self):
         for service in self.services.values():
-            service.send_metrics()
             for provider in service.providers():
                 provider.force_flush()
 

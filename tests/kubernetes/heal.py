@@ -8,9 +8,10 @@ import argparse
 import json
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from release import NAME, Release, until
+from release import NAME, Release, run, until
 from senders import Senders
 
 CHART = Path(__file__).resolve().parents[2] / "charts/bonghwa"
@@ -33,8 +34,7 @@ def single_to_cluster(release):
 
 
 def rollout_with_a_pod_down(release):
-    down = f"{NAME}-ingester-0"
-    release.kubectl("set", "image", f"pod/{down}", "bonghwa=localhost/missing")
+    down = release.hold_down("ingester-0")
     until("the pod is down", lambda: any(node["needed_by"] for node in release.ring()["nodes"]))
     restart_all(release, wait=False)
 
@@ -54,6 +54,35 @@ def scale(key, *counts):
             until(f"the cluster is whole with {key}={count}", release.is_whole)
 
     return event
+
+
+def scale_by_hand(release):
+    release.kubectl("scale", f"statefulset/{NAME}-ingester", "--replicas=4")
+    release.values["ingester.replicas"] = 4
+    until("the cluster is whole with four ingesters", release.is_whole)
+    is_helm_3 = run("helm", "version", "--short").startswith("v3")
+    release.upgrade({"ingester.replicas": 3}, flags=[] if is_helm_3 else ["--force-conflicts"])
+
+
+def lag_behind_a_large_catalog(release):
+    # A compactor would merge the blocks, and so shrink the catalog.
+    release.upgrade({"compactor.replicas": 0, "meta.resources.limits.memory": "1Gi"})
+    down = release.hold_down("meta-1")
+
+    # The catalog lists the attributes of each block: 3 MB for each of these.
+    def record(number):
+        keys = (f"{number}.{key}".ljust(300, "x") for key in range(1000))
+        return {"attributes": [{"key": key, "value": {"intValue": 1}} for key in keys]}
+
+    wide = json.dumps({"resourceLogs": [{"scopeLogs": [{"logRecords": [record(n) for n in range(10)]}]}]})
+    for _ in range(24):
+        until("a write is taken", lambda: release.call("otlp:4318", "/v1/logs", wide.encode(), tenant="wide"))
+        release.call("api:7800", "/admin/flush", b"")
+
+    # Meta trims its log after 5,000 commands. Then only a snapshot can bring the pod up to date.
+    with ThreadPoolExecutor(4) as threads:
+        list(threads.map(lambda _: release.call("api:7800", "/admin/limits/a", b"{}", method="PUT"), range(5100)))
+    release.kubectl("delete", "pod", down)
 
 
 def lose_volume(pod):
@@ -79,12 +108,24 @@ def lose_everything(release):
     release.upgrade({"alarms.enabled": "true"})
     until("a ruler answers", lambda: release.call("api:7800", "/api/v2/silences"))
     release.call("api:7800", "/api/v2/silences", json.dumps(silence).encode())
+    rules = "/mimir/prometheus/config/v1/rules"
+    release.call("api:7800", f"{rules}/shop", b"{name: orders, rules: [{alert: NoOrders, expr: vector(0) > 1}]}")
+
+    records = [{"body": {"stringValue": line}} for line in ("card 4111", "kept")]
+    lines = json.dumps({"resourceLogs": [{"scopeLogs": [{"logRecords": records}]}]})
+    release.call("otlp:4318", "/v1/logs", lines.encode(), tenant="bank")
     release.call("api:7800", "/admin/flush", b"")
-    # The silence is in the next backup.
+    release.call("api:7800", "/admin/deletes", b'{"tenant": "bank", "signal": "logs", "body_contains": "card"}')
+
+    # The silence and the rule are in the next backup.
     time.sleep(65)
     release.uninstall()
     release.upgrade({"meta.restore": "true"})
     until("the silence is back", lambda: "moving house" in release.call("api:7800", "/api/v2/silences"))
+    assert "NoOrders" in release.call("api:7800", rules), "the rule is lost"
+    found = release.call("api:7800", "/api/v1/sql", b'{"query": "SELECT body FROM logs"}', tenant="bank")
+    assert json.loads(found) == [{"body": "kept"}], found
+    release.values["meta.restore"] = "false"
 
 
 # Each event's name, what it does, whether it runs under load, and whether it is a rollout.
@@ -96,8 +137,10 @@ EVENTS = [
     ("ingester-loses-volume", lose_volume("ingester-1"), True, False),
     ("rollout-with-a-pod-down", rollout_with_a_pod_down, True, True),
     ("ingesters-3-5-3", scale("ingester.replicas", 5, 3), True, False),
+    ("kubectl-scale", scale_by_hand, True, False),
     ("meta-3-1-3-5-3", scale("meta.replicas", 1, 3, 5, 3), True, False),
     ("all-volumes-lost", lose_everything, False, False),
+    ("meta-lags-behind-72-MB", lag_behind_a_large_catalog, True, False),
 ]
 
 

@@ -47,10 +47,10 @@ class Release:
     def kubectl(self, *words):
         return run("kubectl", "-n", self.namespace, *words)
 
-    def upgrade(self, values=None, chart=None, wait=True):
+    def upgrade(self, values=None, chart=None, wait=True, flags=()):
         """Installs or upgrades the release. Values stay set for later upgrades."""
         self.values.update(values or {})
-        flags = [f"--values={file}" for file in self.files]
+        flags = [*flags, *(f"--values={file}" for file in self.files)]
         flags += [f"--set={key}={value}" for key, value in self.values.items()]
         run("helm", "upgrade", "--install", NAME, chart or self.chart, "-n", self.namespace, *flags)
         if wait:
@@ -77,14 +77,22 @@ class Release:
                 return False
         return not any("deletionTimestamp" in item["metadata"] for item in objects)
 
+    def hold_down(self, pod):
+        """Stops a pod until it is deleted. Returns its full name."""
+        self.kubectl("set", "image", f"pod/{NAME}-{pod}", "bonghwa=localhost/missing")
+        return f"{NAME}-{pod}"
+
     def lose_volume(self, pod):
         self.kubectl("delete", "pvc", f"data-{NAME}-{pod}", "--wait=false")
         self.kubectl("delete", "pod", f"{NAME}-{pod}")
 
-    def call(self, service, path, body=None, timeout=30):
+    def call(self, service, path, body=None, timeout=30, tenant=None, method=None):
         """Sends a request to `otlp:4318` or `api:7800`, and returns the answer's text."""
         url = f"http://{self.address}/api/v1/namespaces/{self.namespace}/services/{NAME}-{service}/proxy{path}"
-        request = urllib.request.Request(url, body, dict.fromkeys(("content-type", "accept"), "application/json"))
+        headers = dict.fromkeys(("content-type", "accept"), "application/json")
+        if tenant:
+            headers["X-Scope-OrgID"] = tenant
+        request = urllib.request.Request(url, body, headers, method=method)
         with NO_PROXY.open(request, timeout=timeout) as answer:
             return answer.read().decode()
 

@@ -37,6 +37,18 @@ export function seriesName({ __name__: name = '', ...labels }: Labels): string {
   return `${name}{${entries.map(([key, value]) => `${key}="${value}"`).join(', ')}}`;
 }
 
+/** Continues each series with the later points of the series that has the same labels. */
+export function withLaterPoints(earlier: Series[], later: Series[]): Series[] {
+  const joined = new Map<string, Series>();
+  for (const { labels, points } of [...earlier, ...later]) {
+    const key = JSON.stringify(Object.entries(labels).sort());
+    const known = joined.get(key)?.points ?? [];
+    const last = known.at(-1)?.[0] ?? -Infinity;
+    joined.set(key, { labels, points: [...known, ...points.filter(([time]) => time > last)] });
+  }
+  return [...joined.values()];
+}
+
 function readSample([seconds, value]: Sample): Point {
   return [Math.round(seconds * 1000), Number(value.replace('Inf', 'Infinity'))];
 }

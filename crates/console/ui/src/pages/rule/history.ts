@@ -1,6 +1,7 @@
 // The values that a rule would have seen.
 import type { Call } from '~/api/client';
-import type { Series } from '~/api/series';
+import { promInstant, promRange } from '~/api/prometheus';
+import { withLaterPoints, type Series } from '~/api/series';
 import { columnRoles, rowSeries, type ColumnRoles } from '~/query/rowSeries';
 import { runQuery, type Query } from '~/query/run';
 import { t } from '~/state/language';
@@ -32,6 +33,9 @@ export async function loadHistory(call: Call, query: Query, range: Range): Promi
     );
   }
 
+  if (query.language === 'promql')
+    return { series: await promHistory(call, query.text, range, step), range, step };
+
   const result = await runQuery(
     call,
     query,
@@ -57,6 +61,15 @@ export async function loadHistory(call: Call, query: Query, range: Range): Promi
     step,
     columns,
   };
+}
+
+/** The last step may lie minutes back, before the first sample of a new metric. So add the present. */
+async function promHistory(call: Call, text: string, range: Range, step: number) {
+  const [past, present] = await Promise.all([
+    promRange(call, text, range, step),
+    promInstant(call, text, range.to),
+  ]);
+  return withLaterPoints(past, present);
 }
 
 /** A rule needs the names of its columns, also if its query has never found a row. */
