@@ -78,6 +78,18 @@ impl MemoryDisk {
         Arc::default()
     }
 
+    /// Returns a new disk with the synced data of this one, as a backup would have it.
+    pub fn copy(&self) -> Arc<Self> {
+        let inner = self.inner.lock();
+        let inner = Mutex::new(Inner {
+            durable: inner.durable.clone(),
+            written: inner.durable.clone(),
+            sync_time: inner.sync_time,
+            ..Inner::default()
+        });
+        Arc::new(MemoryDisk { inner })
+    }
+
     /// Sets the range from which the duration of each sync is drawn.
     pub fn set_sync_time(&self, shortest: Duration, longest: Duration) {
         self.inner.lock().sync_time = (shortest, longest.max(shortest));

@@ -1,4 +1,4 @@
-//! Adds, drains and destroys nodes, and replaces their disks, while other faults are active.
+//! Adds, drains and destroys nodes, and replaces or restores their disks, while other faults are active.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,13 +7,17 @@ use bonghwa_cluster::node_id;
 use bonghwa_protocol::v1::command::Kind;
 use bonghwa_protocol::{MetaClient, v1};
 use bonghwa_seam as seam;
+use parking_lot::Mutex;
 
 use crate::dice;
-use crate::roles::{LATER_META, Role};
+use crate::roles::{LATER_META, Machine, Role};
 use crate::world::World;
 
 /// How long the simulated operator waits for a drain to finish before requesting it again.
 const INSIST: Duration = Duration::from_secs(20);
+
+/// How long a restored copy tries to join.
+const RESTORED_FOR: Duration = Duration::from_secs(5);
 
 /// Makes one change of the ingesters and one of meta, at the same time. Returns when the nodes and
 /// disks that left keep nothing.
@@ -46,6 +50,9 @@ async fn change_one(world: &World, role: Role, added: &str) {
     };
 
     if keeps_name {
+        if role == Role::Ingester && dice::chance(0.5) {
+            restore_old_copy(world, leaving).await;
+        }
         world.replace_disk(leaving);
     } else if role == Role::Ingester && dice::chance(0.5) {
         world.lose(leaving);
@@ -63,6 +70,33 @@ async fn change_one(world: &World, role: Role, added: &str) {
         world.lose(leaving);
     }
     wait_until_replaced(world, id).await;
+}
+
+/// Starts a node from a copy of its directory that is older than its last restart. The copy lacks
+/// acked entries, so meta must refuse it. The operator then gives the node an empty disk.
+async fn restore_old_copy(world: &World, name: &str) {
+    let Some(live) = world.machine(name) else {
+        return;
+    };
+    let copied = live.incarnations.lock().clone();
+    let copy = Machine {
+        disk: live.disk.copy(),
+        incarnations: Arc::new(Mutex::new(copied.clone())),
+        ..live.clone()
+    };
+    // A registration leaves only its own incarnation on the disk.
+    let has_registered = |machine: &Machine| matches!(machine.incarnations.lock()[..], [only] if !copied.contains(&only));
+
+    world.crash(name, false);
+    world.start(name);
+    while !has_registered(&live) {
+        seam::sleep(Duration::from_secs(1)).await;
+    }
+    world.restore(copy.clone());
+    seam::sleep(RESTORED_FOR).await;
+    if has_registered(&copy) {
+        world.violation(format!("meta has accepted an old copy of {name}"));
+    }
 }
 
 async fn drain(world: &World, name: &str) {

@@ -125,7 +125,7 @@ impl World {
 
     /// Gives a machine an empty disk, and starts it again under the same name.
     pub fn replace_disk(&self, name: &str) {
-        let Some(old) = self.nodes.lock().get(name).map(|node| node.machine.clone()) else {
+        let Some(old) = self.machine(name) else {
             return;
         };
         self.lose(name);
@@ -135,6 +135,23 @@ impl World {
             &old.zone,
             node_id(&format!("{name}/{}", old.id)),
         );
+    }
+
+    /// Returns the parts of a node that survive a restart.
+    pub fn machine(&self, name: &str) -> Option<Machine> {
+        self.nodes.lock().get(name).map(|node| node.machine.clone())
+    }
+
+    /// Starts a node again from a copy of its data directory.
+    pub fn restore(&self, copy: Machine) {
+        let name = copy.name.clone();
+        self.crash(&name, true);
+        if let Some(node) = self.nodes.lock().get_mut(&name) {
+            node.machine = copy;
+        }
+        self.trace
+            .line(format!("{name} is restored from an old copy"));
+        self.start(&name);
     }
 
     /// Returns the id of the disk that a machine has now.
