@@ -196,17 +196,7 @@ impl Meta {
         if level <= catalog.feature_level() {
             return None;
         }
-        // A lost disk can never be upgraded, so it must not block its own replacement.
-        let is_replaced = |node: &v1::Node| {
-            let Some(Kind::TakeName(take)) = &command.kind else {
-                return node.former_name().is_some();
-            };
-            // An upgrade leaves such nodes behind, because their pods get new names.
-            let has_disk = node.has_role("meta") || node.has_role("ingester");
-            let is_gone = !has_disk && node.effective_state() != v1::NodeState::Active;
-            take.name == node.name || is_gone || node.former_name().is_some()
-        };
-        let mut nodes = catalog.nodes().filter(|node| !is_replaced(node));
+        let mut nodes = catalog.nodes().filter(|node| must_read(node, command));
         let older = nodes.find(|node| node.feature_level() < level);
         let mut members = self.members().into_iter();
         let unknown = members.find(|member| catalog.node(member.node).is_none());
@@ -325,6 +315,20 @@ impl MetaClient for Meta {
         }
         Ok(self.machine.feed().watch(from_version))
     }
+}
+
+/// Returns whether a command has to wait until this node can read it.
+fn must_read(node: &v1::Node, command: &v1::Command) -> bool {
+    if node.former_name().is_some() {
+        return false;
+    }
+    let Some(Kind::TakeName(take)) = &command.kind else {
+        return true;
+    };
+    // A lost disk can never be upgraded, so it must not block its own replacement. Nor must the
+    // stateless nodes that an upgrade leaves behind, because their pods get new names.
+    let has_disk = node.has_role("meta") || node.has_role("ingester");
+    node.name != take.name && (has_disk || node.effective_state() == v1::NodeState::Active)
 }
 
 /// Takes a snapshot and trims the log at intervals of `every` positions.
