@@ -10,6 +10,7 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from urllib.parse import urlencode
 
 from release import NAME, Release, run, until
 from senders import Senders
@@ -111,11 +112,12 @@ def lose_everything(release):
     rules = "/mimir/prometheus/config/v1/rules"
     release.call("api:7800", f"{rules}/shop", b"{name: orders, rules: [{alert: NoOrders, expr: vector(0) > 1}]}")
 
-    records = [{"body": {"stringValue": line}} for line in ("card 4111", "kept")]
-    lines = json.dumps({"resourceLogs": [{"scopeLogs": [{"logRecords": records}]}]})
-    release.call("otlp:4318", "/v1/logs", lines.encode(), tenant="bank")
+    values = [[str(time.time_ns() - 60 * 10**9), line] for line in ("card 4111", "kept")]
+    lines = json.dumps({"streams": [{"stream": {"service_name": "bank"}, "values": values}]})
+    release.call("otlp:4318", "/loki/api/v1/push", lines.encode(), tenant="bank")
     release.call("api:7800", "/admin/flush", b"")
-    release.call("api:7800", "/admin/deletes", b'{"tenant": "bank", "signal": "logs", "body_contains": "card"}')
+    delete = urlencode({"query": '{service_name="bank"} |= "card"', "start": int(time.time()) - 3600})
+    release.call("api:7800", f"/loki/api/v1/delete?{delete}", b"", tenant="bank")
 
     # The silence and the rule are in the next backup.
     time.sleep(65)
