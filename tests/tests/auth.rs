@@ -51,6 +51,9 @@ fn probes() -> Vec<Probe> {
         "/config",
         "/admin/limits",
         "/api/v1/whoami",
+        "/auth/methods",
+        "/auth/oidc/begin",
+        "/auth/oidc/callback",
         "/ui",
         "/ui/",
     ]
@@ -59,6 +62,8 @@ fn probes() -> Vec<Probe> {
     .map(|route| get(route, route, 200))
     .collect();
     probes.extend([
+        probe("/auth/sign-in", Method::POST, "/auth/sign-in", "", 204),
+        probe("/auth/sign-out", Method::POST, "/auth/sign-out", "", 204),
         probe("/admin/flush", Method::POST, "/admin/flush", "", 200),
         probe("/admin/compact", Method::POST, "/admin/compact", "", 200),
         get("/admin/deletes", "/admin/deletes", 200),

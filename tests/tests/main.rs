@@ -39,6 +39,7 @@ mod results_cache;
 mod scrape;
 mod service_graph;
 mod several_requests;
+mod sign_in;
 mod span_metrics;
 mod sql;
 mod starting;

@@ -270,6 +270,9 @@ pub fn run(cli: Cli) -> Result<()> {
             if config.auth.enabled {
                 auth::read(&config.auth.file).context("auth.file")?;
             }
+            if let Some(files) = config.public_tls_files() {
+                files.load()?;
+            }
             if config.scrape.is_on() {
                 ScrapeConfig::load(&config.scrape.config).context("scrape.config")?;
             }

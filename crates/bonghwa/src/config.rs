@@ -1,5 +1,6 @@
 //! The configuration: one section per role, every key with its default.
 
+mod access;
 mod announce;
 mod compaction;
 mod limits;
@@ -19,12 +20,12 @@ use bonghwa_compactor::CompactorOptions;
 use bonghwa_distributor::{MaxAge, ReplicaOptions};
 use bonghwa_ingester::IngesterOptions;
 use bonghwa_meta::{ControlOptions, MetaOptions, PlacementOptions};
-use bonghwa_protocol::TlsFiles;
 use bonghwa_query::EngineOptions;
 use bonghwa_replog::{HostOptions, StoreOptions};
 use bonghwa_scraper::ScraperOptions;
 use serde::{Deserialize, Serialize};
 
+pub use access::{Auth, Oidc, Proxy, PublicTls, Tls};
 pub use compaction::{Compaction, Keep};
 pub use limits::Limits;
 pub use load::load;
@@ -103,6 +104,8 @@ pub struct Config {
     pub s3: S3,
     /// TLS between nodes.
     pub tls: Tls,
+    /// TLS on all listeners except `grpc_listen`.
+    pub public_tls: PublicTls,
     /// Authentication of callers, and their access to tenants.
     pub auth: Auth,
     /// Heartbeats and timeouts for detecting failed nodes.
@@ -166,39 +169,6 @@ pub struct S3 {
     pub secret_access_key: String,
     /// The session token for temporary S3 keys. Hidden when the configuration is shown.
     pub session_token: String,
-}
-
-/// TLS between nodes, on `grpc_listen` and on outgoing connections. It is off if all keys are
-/// empty.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Tls {
-    /// PEM file with this node's certificate chain. The node presents it both as a server and as a
-    /// client.
-    pub cert: String,
-    /// PEM file with the private key for `tls.cert`.
-    pub key: String,
-    /// PEM file with the certificate authorities that must have signed other nodes' certificates.
-    /// Callers without such a certificate are refused.
-    pub ca: String,
-    /// The name that other nodes' certificates must contain. Empty: the host in each node's
-    /// address.
-    pub server_name: String,
-}
-
-/// Authentication of callers on all listeners except `grpc_listen`, which the section `tls`
-/// protects.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Auth {
-    /// Whether callers need credentials. If false, any caller can choose any tenant with
-    /// `X-Scope-OrgID`.
-    pub enabled: bool,
-    /// YAML file with a list `callers`. Each caller has a `name`, credentials, `tenants` (a list or
-    /// `"*"`) and `rights` (any of `read`, `write`, `alerts`, `admin`). Credentials are `token` or
-    /// `token_sha256`, or a `username` with `password` or `password_sha256`. The file is reloaded
-    /// when it changes.
-    pub file: PathBuf,
 }
 
 /// Heartbeats and timeouts for detecting failed nodes.
@@ -331,6 +301,7 @@ impl Default for Config {
             object_store: String::new(),
             s3: S3::default(),
             tls: Tls::default(),
+            public_tls: PublicTls::default(),
             auth: Auth::default(),
             cluster: Cluster::default(),
             memory: Memory::default(),
@@ -492,23 +463,6 @@ impl Config {
         }
     }
 
-    /// Returns the TLS files, or `None` if TLS is off.
-    pub fn tls_files(&self) -> Option<TlsFiles> {
-        let Tls {
-            cert,
-            key,
-            ca,
-            server_name,
-        } = &self.tls;
-        let server_name = (!server_name.is_empty()).then(|| server_name.clone());
-        (!cert.is_empty()).then(|| TlsFiles {
-            cert: cert.into(),
-            key: key.into(),
-            ca: ca.into(),
-            server_name,
-        })
-    }
-
     /// Returns the object store's URL, the default one filled in.
     pub fn object_store_url(&self) -> String {
         if self.object_store.is_empty() {
@@ -609,6 +563,7 @@ impl Config {
         let secrets = [
             &mut shown.s3.secret_access_key,
             &mut shown.s3.session_token,
+            &mut shown.auth.oidc.client_secret,
             &mut shown.telemetry.otlp_token,
             &mut shown.ruler.heartbeat_url,
         ];

@@ -47,7 +47,9 @@ pub async fn serve(config: Config) -> Result<()> {
     let gate = Gate::open(&config)?;
     config.announce()?;
     let (stop, stopped) = watch::channel(false);
-    let (public, origins) = (Listeners::new(stopped), &config.distributor.allowed_origins);
+    let public_tls = config.public_tls_files().map(|files| files.load());
+    let public = Listeners::new(public_tls.transpose()?.map(|(server, _)| server), stopped);
+    let origins = &config.distributor.allowed_origins;
     let (hang_up, hung_up) = watch::channel(false);
     let http = bind("http", &config.http_listen).await?;
     let grpc = bind("grpc", &config.grpc_listen).await?;
@@ -112,6 +114,7 @@ pub async fn serve(config: Config) -> Result<()> {
     router = router.merge(prometheus::router(node.clone(), &config));
     router = router.merge(limits::router(node.clone(), config.limits.clone()));
     router = router.merge(overrides::router(node.view.clone(), &config));
+    router = router.merge(gate.router());
     router = router.merge(bonghwa_console::files::router());
     router = router.merge(bonghwa_console::dashboards::router(
         node.member.identity.id,
@@ -156,6 +159,9 @@ pub async fn serve(config: Config) -> Result<()> {
             bonghwa_ruler::linked_pages(alarms),
             None,
         )?);
+    }
+    if !config.read_only {
+        gate.share_sessions(node.meta.clone(), node.view.clone());
     }
     if let Some(data) = &node.data {
         gate.follow(data.tenants.clone());

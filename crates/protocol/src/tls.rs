@@ -1,5 +1,5 @@
 //! Mutual TLS between nodes: each shows a certificate of the cluster's own authority, as a server
-//! and as a client.
+//! and as a client. The public listeners use the same code without an authority.
 //!
 //! The files are read before each handshake, so a new connection uses a renewed certificate. Open
 //! connections stay. tonic's own TLS settings cannot change, so this module does the handshakes.
@@ -12,6 +12,7 @@ use std::time::Duration;
 use bonghwa_seam as seam;
 use futures::{Stream, StreamExt, TryStreamExt};
 use parking_lot::Mutex;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
@@ -28,20 +29,23 @@ const HANDSHAKE: Duration = Duration::from_secs(10);
 /// The paths of a node's TLS files, all in PEM format.
 #[derive(Clone, Debug)]
 pub struct TlsFiles {
+    /// The section of the configuration that names the files.
+    pub section: &'static str,
     /// This node's certificate chain.
     pub cert: PathBuf,
     /// The private key of this node's certificate.
     pub key: PathBuf,
-    /// The trusted certificate authorities.
-    pub ca: PathBuf,
+    /// The trusted certificate authorities. `None` makes a listener that asks for no certificate.
+    pub ca: Option<PathBuf>,
     /// The name required in other nodes' certificates. `None` means the host name used to connect.
     pub server_name: Option<String>,
 }
 
 /// An unusable TLS file.
 #[derive(Debug, thiserror::Error)]
-#[error("tls.{field}: {}: {message}", .path.display())]
+#[error("{section}.{field}: {}: {message}", .path.display())]
 pub struct TlsError {
+    section: &'static str,
     /// The configuration key that names the file.
     field: &'static str,
     /// The path of the unusable file.
@@ -54,7 +58,7 @@ pub struct TlsError {
 #[derive(Clone, Debug)]
 pub struct ClientTls(Arc<Reloading>);
 
-/// The TLS settings of a listener, which refuses callers without a certificate.
+/// The TLS settings of a listener.
 #[derive(Clone, Debug)]
 pub struct ServerTls(Arc<Reloading>);
 
@@ -92,41 +96,69 @@ impl TlsFiles {
 
     fn read(&self) -> Result<Contents, TlsError> {
         Ok(Contents {
-            cert: pem("cert", &self.cert)?,
-            key: pem("key", &self.key)?,
-            ca: pem("ca", &self.ca)?,
+            cert: self.pem("cert", &self.cert)?,
+            key: self.pem("key", &self.key)?,
+            ca: match &self.ca {
+                Some(ca) => self.pem("ca", ca)?,
+                None => Vec::new(),
+            },
         })
     }
 
-    fn settings(&self, contents: &Contents) -> Result<Settings, TlsError> {
-        let chain = certificates(&contents.cert).map_err(unusable("cert", &self.cert))?;
-        let key =
-            PrivateKeyDer::from_pem_slice(&contents.key).map_err(unusable("key", &self.key))?;
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(
-            certificates(&contents.ca).map_err(unusable("ca", &self.ca))?,
-        );
-        let roots = Arc::new(roots);
+    fn pem(&self, field: &'static str, path: &Path) -> Result<Vec<u8>, TlsError> {
+        let bytes = std::fs::read(path).map_err(self.unusable(field, path))?;
+        if !bytes.windows(11).any(|w| w == b"-----BEGIN ") {
+            let message = "it holds no PEM block: give a PEM file";
+            return Err(self.unusable(field, path)(message));
+        }
+        Ok(bytes)
+    }
 
+    /// Returns a function that turns the cause into the error of a file.
+    fn unusable<E: ToString>(
+        &self,
+        field: &'static str,
+        path: &Path,
+    ) -> impl FnOnce(E) -> TlsError {
+        move |cause| TlsError {
+            section: self.section,
+            field,
+            path: path.to_owned(),
+            message: cause.to_string(),
+        }
+    }
+
+    fn settings(&self, contents: &Contents) -> Result<Settings, TlsError> {
+        let chain = certificates(&contents.cert).map_err(self.unusable("cert", &self.cert))?;
+        let key = PrivateKeyDer::from_pem_slice(&contents.key)
+            .map_err(self.unusable("key", &self.key))?;
+        let mut roots = RootCertStore::empty();
         let provider = Arc::new(crypto::ring::default_provider());
-        let verifier = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone())
-            .build()
-            .map_err(unusable("ca", &self.ca))?;
+        let mut verifier = WebPkiClientVerifier::no_client_auth();
+        if let Some(ca) = &self.ca {
+            let trusted = certificates(&contents.ca).map_err(self.unusable("ca", ca))?;
+            roots.add_parsable_certificates(trusted);
+            let roots = Arc::new(roots.clone());
+            verifier = WebPkiClientVerifier::builder_with_provider(roots, provider.clone())
+                .build()
+                .map_err(self.unusable("ca", ca))?;
+        }
+
         let mut server = ServerConfig::builder_with_provider(provider.clone())
             .with_safe_default_protocol_versions()
             .and_then(|builder| {
                 let builder = builder.with_client_cert_verifier(verifier);
                 builder.with_single_cert(chain.clone(), key.clone_key())
             })
-            .map_err(unusable("cert", &self.cert))?;
+            .map_err(self.unusable("cert", &self.cert))?;
         let mut client = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .and_then(|builder| {
                 let builder = builder.with_root_certificates(roots);
                 builder.with_client_auth_cert(chain, key)
             })
-            .map_err(unusable("cert", &self.cert))?;
-        server.alpn_protocols = vec![b"h2".to_vec()];
+            .map_err(self.unusable("cert", &self.cert))?;
+        server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         client.alpn_protocols = vec![b"h2".to_vec()];
         Ok(Settings {
             acceptor: Arc::new(server).into(),
@@ -182,18 +214,26 @@ impl ClientTls {
 }
 
 impl ServerTls {
+    /// Does the handshake with one caller.
+    pub async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        stream: S,
+    ) -> io::Result<server::TlsStream<S>> {
+        let acceptor = self.0.current().await.acceptor;
+        let accepted = seam::timeout(HANDSHAKE, acceptor.accept(stream)).await;
+        accepted.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+    }
+
     /// Passes on the connections whose callers show a valid certificate.
     pub fn accept<S: Stream<Item = io::Result<TcpStream>>>(
         self,
         connections: S,
     ) -> impl Stream<Item = io::Result<server::TlsStream<TcpStream>>> {
         let handshake = move |stream: TcpStream| {
-            let reloading = self.0.clone();
+            let tls = self.clone();
             async move {
                 let peer = stream.peer_addr().ok().map(tracing::field::display);
-                let acceptor = reloading.current().await.acceptor;
-                let accepted = seam::timeout(HANDSHAKE, acceptor.accept(stream)).await;
-                let accepted = accepted.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+                let accepted = tls.handshake(stream).await;
                 if let Err(error) = &accepted {
                     tracing::info!(peer, %error, "tls accept error");
                 }
@@ -209,23 +249,4 @@ impl ServerTls {
 
 fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, impl ToString> {
     CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>()
-}
-
-/// Returns a function that turns the cause into the error of a file.
-fn unusable<E: ToString>(field: &'static str, path: &Path) -> impl FnOnce(E) -> TlsError {
-    move |cause| TlsError {
-        field,
-        path: path.to_owned(),
-        message: cause.to_string(),
-    }
-}
-
-fn pem(field: &'static str, path: &Path) -> Result<Vec<u8>, TlsError> {
-    let bytes = std::fs::read(path).map_err(unusable(field, path))?;
-    if !bytes.windows(11).any(|w| w == b"-----BEGIN ") {
-        return Err(unusable(field, path)(
-            "it holds no PEM block: give a PEM file",
-        ));
-    }
-    Ok(bytes)
 }

@@ -1,19 +1,20 @@
 //! Callers: how they prove who they are, and what they may do.
 //!
 //! Secrets are kept as unsalted SHA-256, because tokens are long and random, and a lookup then
-//! takes microseconds. For passwords that people choose, put a proxy with OIDC in front.
+//! takes microseconds. People who choose their passwords should sign in at a provider.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use bonghwa_model::{TenantId, TenantSet};
 use digest::Digest as _;
+use serde::{Deserialize, Serialize};
 use sha2::Sha256;
 use subtle::{Choice, ConstantTimeEq};
 
+use super::browsers::matches_any;
+use super::proof::Proof;
 use super::routes::Needs;
 
 /// The hash of a secret. It can be compared, but not printed.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Digest([u8; 32]);
 
 impl Digest {
@@ -35,18 +36,22 @@ impl Digest {
     }
 }
 
-/// How a caller proves who it is.
+/// How a caller is recognised.
+#[derive(Clone)]
 pub(super) enum Credential {
-    /// A token, sent as `Authorization: Bearer TOKEN`.
     Token(Digest),
-    /// A user name and a password, sent as `Authorization: Basic`.
-    Password { username: Digest, password: Digest },
+    Password {
+        username: Digest,
+        password: Digest,
+    },
+    /// A person with this name, in lower case. One `*` stands for any text.
+    User(String),
+    /// Every person in this group.
+    Group(String),
 }
 
-/// The credential that a request carries.
-type Presented = Credential;
-
 /// The tenants that a caller may read or write.
+#[derive(Clone)]
 pub(super) enum Tenants {
     All,
     /// Only the listed tenants.
@@ -63,6 +68,7 @@ pub(super) struct Rights {
 }
 
 /// Somebody who may send requests.
+#[derive(Clone)]
 pub(super) struct Caller {
     pub(super) name: String,
     pub(super) credential: Credential,
@@ -76,56 +82,76 @@ pub struct Callers {
 }
 
 impl Callers {
-    /// Finds the caller with these credentials. It compares all callers, even after a match.
-    pub(super) fn find(&self, authorization: &[u8]) -> Option<&Caller> {
-        let presented = presented(authorization)?;
-        let mut found = None;
-        for caller in &self.callers {
-            if caller.credential.same(&presented).into() {
-                found = Some(caller);
-            }
+    /// Finds the caller that a proof stands for. It compares all callers, even after a match.
+    ///
+    /// A person may match several callers. Those that have the needed permission are joined, so
+    /// that the rights of one never apply to the tenants of another.
+    pub(super) fn find(&self, proof: &Proof, needs: Needs) -> Option<Caller> {
+        let matches = |caller: &&Caller| caller.credential.accepts(proof);
+        let matched = Vec::from_iter(self.callers.iter().filter(matches));
+        let mut permitted = matched.iter().filter(|c| c.lacks(needs).is_none());
+
+        let mut joined = (*permitted.next().or(matched.first())?).clone();
+        permitted.for_each(|other| joined.join(other));
+        if let Proof::Person(person) = proof {
+            joined.name.clone_from(&person.name);
         }
-        found
+        Some(joined)
+    }
+
+    /// Returns whether a caller stands for this group.
+    pub(super) fn has_group(&self, group: &str) -> bool {
+        let mut credentials = self.callers.iter().map(|caller| &caller.credential);
+        credentials.any(|credential| matches!(credential, Credential::Group(own) if own == group))
+    }
+
+    /// Returns the name of the caller with this `Authorization`.
+    #[cfg(test)]
+    pub(super) fn name_of(&self, authorization: &str) -> Option<String> {
+        let proof = Proof::of_authorization(authorization.as_bytes())?;
+        Some(self.find(&proof, Needs::Caller)?.name)
     }
 }
 
 impl Credential {
-    fn same(&self, presented: &Presented) -> Choice {
-        match (self, presented) {
-            (Credential::Token(own), Credential::Token(token)) => own.same(token),
+    fn accepts(&self, proof: &Proof) -> bool {
+        match (self, proof) {
+            (Credential::Token(own), Proof::Token(token)) => own.same(token).into(),
             (
                 Credential::Password { username, password },
-                Credential::Password {
+                Proof::Password {
                     username: given_name,
                     password: given,
                 },
-            ) => username.same(given_name) & password.same(given),
-            _ => Choice::from(0),
+            ) => (username.same(given_name) & password.same(given)).into(),
+            (Credential::User(pattern), Proof::Person(person)) => {
+                // Unicode's rules would turn other letters, such as the Kelvin sign, into ASCII.
+                let name = person.name.to_ascii_lowercase();
+                person.is_verified && matches_any(std::slice::from_ref(pattern), &name)
+            }
+            (Credential::Group(group), Proof::Person(person)) => person.groups.contains(group),
+            _ => false,
         }
     }
 }
 
-/// Reads the value of `Authorization`.
-fn presented(authorization: &[u8]) -> Option<Presented> {
-    let at = authorization.iter().position(|byte| *byte == b' ')?;
-    let (scheme, rest) = authorization.split_at(at);
-    let rest = rest.trim_ascii();
-    if scheme.eq_ignore_ascii_case(b"bearer") {
-        return Some(Credential::Token(Digest::of(rest)));
-    }
-    if !scheme.eq_ignore_ascii_case(b"basic") {
-        return None;
-    }
-    let pair = STANDARD.decode(rest).ok()?;
-    let colon = pair.iter().position(|byte| *byte == b':')?;
-    let (username, password) = (&pair[..colon], &pair[colon + 1..]);
-    Some(Credential::Password {
-        username: Digest::of(username),
-        password: Digest::of(password),
-    })
-}
-
 impl Caller {
+    /// Adds the rights and tenants of another caller.
+    fn join(&mut self, other: &Caller) {
+        self.rights.read |= other.rights.read;
+        self.rights.write |= other.rights.write;
+        self.rights.admin |= other.rights.admin;
+        self.rights.alerts |= other.rights.alerts;
+        match (&mut self.tenants, &other.tenants) {
+            (Tenants::These(own), Tenants::These(more)) => {
+                own.extend_from_slice(more);
+                own.sort();
+                own.dedup();
+            }
+            _ => self.tenants = Tenants::All,
+        }
+    }
+
     /// Returns the required permission that the caller lacks, if any.
     pub(super) fn lacks(&self, needs: Needs) -> Option<&'static str> {
         let Rights {
@@ -179,6 +205,11 @@ impl Caller {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
+    use base64::Engine as _;
+    use base64::engine::general_purpose::STANDARD;
+
+    use super::super::file;
+    use super::super::proof::Person;
     use super::*;
 
     fn caller(name: &str, credential: Credential) -> Caller {
@@ -223,10 +254,47 @@ mod tests {
             (format!("Bearer {}", STANDARD.encode("ann:pass:word")), None),
             ("Digest first".to_owned(), None),
         ] {
-            let found = callers
-                .find(presented.as_bytes())
-                .map(|caller| caller.name.as_str());
-            assert_eq!(found, expected, "{presented}");
+            let found = callers.name_of(&presented);
+            assert_eq!(found.as_deref(), expected, "{presented}");
+        }
+    }
+
+    #[test]
+    fn a_person_gets_each_right_only_for_the_tenants_of_its_callers() {
+        let text = "callers:
+  - { name: staff, user: '*@Shop.example', tenants: [bank], rights: [read] }
+  - { name: on-call, group: ops, tenants: [shop], rights: [read, alerts] }
+  - { name: agents, group: agents, tenants: '*', rights: [write] }";
+        let callers = file::of_bytes("a".as_ref(), text.as_bytes()).unwrap();
+        let tenants = |name: &str, is_verified, groups: &[&str], needs| {
+            let person = Proof::Person(Person {
+                name: name.into(),
+                is_verified,
+                groups: groups.iter().map(ToString::to_string).collect(),
+            });
+            let caller = callers.find(&person, needs)?;
+            let is_permitted = caller.lacks(needs).is_none();
+            is_permitted.then(|| caller.tenants_in_words())
+        };
+
+        let all = ["ops", "agents"];
+        for (name, is_verified, groups, needs, expected) in [
+            (
+                "a@SHOP.example",
+                true,
+                &all[..],
+                Needs::Read,
+                Some("bank, shop"),
+            ),
+            ("a@shop.example", true, &all, Needs::Manage, Some("shop")),
+            ("a@shop.example", true, &all, Needs::Write, Some("any")),
+            ("a@shop.example", true, &all, Needs::Overview, None),
+            ("a@shop.example", true, &[], Needs::Manage, None),
+            ("a@shop.example", false, &all, Needs::Read, Some("shop")),
+            ("a@shop.example.net", true, &["Ops"], Needs::Caller, None),
+        ] {
+            let found = tenants(name, is_verified, groups, needs);
+            assert_eq!(found.as_deref(), expected, "{name} {groups:?} {needs:?}");
         }
     }
 

@@ -8,13 +8,15 @@ use serde_yaml_ng::{Mapping, Value};
 use super::callers::{Caller, Callers, Credential, Digest, Rights, Tenants};
 
 /// The fields of a caller's entry.
-const FIELDS: [&str; 8] = [
+const FIELDS: [&str; 10] = [
     "name",
     "token",
     "token_sha256",
     "username",
     "password",
     "password_sha256",
+    "user",
+    "group",
     "tenants",
     "rights",
 ];
@@ -176,6 +178,30 @@ impl Fields {
     }
 
     fn credential(&mut self) -> Result<Credential, String> {
+        let person = match (self.text("user")?, self.text("group")?) {
+            (None, None) => return self.secret_credential(),
+            (Some(user), None) => Credential::User(user.to_ascii_lowercase()),
+            (None, Some(group)) => Credential::Group(group),
+            (Some(_), Some(_)) => {
+                return Err(self.error("user stands beside group: make two callers of it"));
+            }
+        };
+        let secrets = [
+            "token",
+            "token_sha256",
+            "username",
+            "password",
+            "password_sha256",
+        ];
+        match secrets.into_iter().find(|field| self.left.contains_key(field)) {
+            Some(field) => Err(self.error(format!(
+                "user and group are for single sign-on, and take no {field}: leave it out, or write username for user"
+            ))),
+            None => Ok(person),
+        }
+    }
+
+    fn secret_credential(&mut self) -> Result<Credential, String> {
         let (token, username, password) = (
             self.secret("token")?,
             self.text("username")?,
@@ -198,7 +224,7 @@ impl Fields {
             }
             (None, None, Some(_)) => Err(self.error("password has no username: add username")),
             (None, None, None) => Err(self
-                .error("token is missing: add token or token_sha256, or username with a password")),
+                .error("token is missing: add token or token_sha256, username with a password, user or group")),
         }
     }
 
@@ -343,11 +369,7 @@ mod tests {
     #[test]
     fn a_good_file_is_read() {
         let callers = parse(GOOD).unwrap();
-        let found = |authorization: &str| {
-            callers
-                .find(authorization.as_bytes())
-                .map(|c| c.name.clone())
-        };
+        let found = |authorization: &str| callers.name_of(authorization);
         assert_eq!(found("Bearer s3cret-of-root").unwrap(), "root");
         assert_eq!(found("Basic Z3JhZmFuYTp0ZXN0").unwrap(), "grafana");
         let tenants: Vec<String> = callers
@@ -377,6 +399,14 @@ mod tests {
                 "caller shop: unknown field `zebra`",
             ),
             (with(rest), "caller shop: token is missing: "),
+            (
+                with(&format!("user: u, password: hush, {rest}")),
+                "caller shop: user and group are for single sign-on, and take no password",
+            ),
+            (
+                with(&format!("user: u, group: g, {rest}")),
+                "caller shop: user stands beside group",
+            ),
             (
                 with(&format!("token: '', {rest}")),
                 "caller shop: token is empty: ",

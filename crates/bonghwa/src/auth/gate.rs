@@ -1,27 +1,30 @@
 //! The gate in front of a listener's routes. It authenticates the caller, checks its permissions,
 //! and resolves the tenants.
 
-use std::sync::{Arc, LazyLock, OnceLock};
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
 
 use anyhow::{Context, Result};
 use axum::Router;
 use axum::body::{Body, HttpBody};
 use axum::extract::Request;
 use axum::middleware::{self, Next};
-use axum::response::{IntoResponse, Response};
-use bonghwa_cluster::StoredTenants;
+use axum::response::Response;
+use bonghwa_cluster::{ClusterView, StoredTenants, seam};
 use bonghwa_model::{Signal, TenantId, TenantSet};
+use bonghwa_protocol::MetaClient;
 use bonghwa_querier::Revoked;
 use futures::{FutureExt, StreamExt, stream};
 use http::{HeaderMap, HeaderValue, StatusCode, header};
-use prometheus::{IntCounterVec, register_int_counter_vec};
-use serde_json::json;
 
 use super::browsers::Sites;
 use super::callers::{Caller, Callers};
+use super::proof::{Admission, Proof, Source};
+use super::proxy::TrustedProxy;
+use super::refusal::{Refusal, Speaks, json_error};
 use super::routes::{self, Needs};
+use super::sign_in::SignIn;
 use super::watch::Watched;
-use super::whoami::{self, Whoami};
 use crate::config::Config;
 use crate::tenancy::Tenancy;
 
@@ -29,53 +32,28 @@ use crate::tenancy::Tenancy;
 /// resolved.
 const TENANT: &str = "x-scope-orgid";
 
-static REFUSED: LazyLock<Option<IntCounterVec>> = LazyLock::new(|| {
-    let help = "Requests refused before they reached a handler, by reason";
-    register_int_counter_vec!("bonghwa_auth_refused_total", help, &["reason"]).ok()
-});
-
-/// The protocol in which a listener reports errors.
-#[derive(Clone, Copy)]
-pub enum Speaks {
-    /// Errors have an HTTP status. The body is JSON, except for OTLP.
-    Http,
-    /// Errors have a `grpc-status`.
-    Grpc,
-}
-
 /// Admits authorized requests, or all requests if authentication is off.
 pub struct Gate {
-    callers: Option<Watched>,
+    callers: Option<Arc<Watched>>,
+    proxy: TrustedProxy,
+    sign_in: Arc<SignIn>,
     sites: Sites,
     tenancy: Tenancy,
     stored: OnceLock<Arc<StoredTenants>>,
-}
-
-/// Why a request is not let through.
-struct Refusal {
-    status: StatusCode,
-    reason: &'static str,
-    message: String,
-}
-
-impl Refusal {
-    fn new(status: StatusCode, reason: &'static str, message: impl Into<String>) -> Self {
-        Refusal {
-            status,
-            reason,
-            message: message.into(),
-        }
-    }
 }
 
 impl Gate {
     /// Creates the gate from the configuration. Fails if the file of callers is invalid.
     pub fn open(config: &Config) -> Result<Arc<Self>> {
         let callers = match config.auth.enabled {
-            true => Some(Watched::open(&config.auth.file).context("auth.file")?),
+            true => Some(Arc::new(
+                Watched::open(&config.auth.file).context("auth.file")?,
+            )),
             false => None,
         };
         Ok(Arc::new(Gate {
+            proxy: TrustedProxy::new(&config.auth.proxy)?,
+            sign_in: Arc::new(SignIn::new(config, callers.clone()).context("auth.oidc")?),
             callers,
             sites: Sites::new(config),
             tenancy: config.tenancy,
@@ -86,6 +64,62 @@ impl Gate {
     /// Tells the gate which tenants have data. With `tenancy: single`, queries read all of them.
     pub fn follow(&self, tenants: Arc<StoredTenants>) {
         self.stored.get_or_init(|| tenants);
+    }
+
+    /// Makes this node's sessions valid on all nodes of the cluster, and theirs here.
+    pub fn share_sessions(&self, meta: Arc<dyn MetaClient>, view: Arc<ClusterView>) {
+        self.sign_in.cookies.share_keys(meta, view);
+    }
+
+    /// Returns the routes for signing in. They must be behind the gate.
+    pub fn router(&self) -> Router {
+        self.sign_in.router()
+    }
+
+    /// Finds the first proof of a request that a caller accepts. A proxy may pass
+    /// on an `Authorization` that was meant for itself, so a wrong one does not end the search.
+    fn authenticate(
+        &self,
+        callers: &Callers,
+        needs: Needs,
+        request: &Request,
+    ) -> Result<Admission, Refusal> {
+        let headers = request.headers();
+        let admit = |proof: Proof, source| {
+            let caller = callers.find(&proof, needs)?;
+            Some(Admission {
+                caller,
+                proof,
+                source,
+            })
+        };
+        let presented = Proof::of_headers(headers);
+        if let Some(found) = presented.and_then(|proof| admit(proof, Source::Authorization)) {
+            return Ok(found);
+        }
+
+        let peer = request.extensions().get::<SocketAddr>();
+        let person = peer.and_then(|peer| self.proxy.person(peer.ip(), headers));
+        if let Some(person) = person {
+            let name = person.name.clone();
+            return admit(Proof::Person(person), Source::Proxy).ok_or_else(|| {
+                let message = format!(
+                    "user {name} has no access: have the user or a group added to auth.file"
+                );
+                Refusal::new(StatusCode::FORBIDDEN, "credentials", message)
+            });
+        }
+
+        let session = self.sign_in.session(headers);
+        let found = session.and_then(|session| {
+            let source = Source::Session(session.time_left());
+            admit(session.value, source)
+        });
+        found.ok_or_else(|| {
+            let message = "Authorization has no valid credentials: send `Bearer TOKEN`, or Basic \
+                           with user name and password, of a caller in auth.file";
+            Refusal::new(StatusCode::UNAUTHORIZED, "credentials", message)
+        })
     }
 
     /// Returns the tenants of a request with `tenancy: single`. A caller still reads only the
@@ -117,8 +151,9 @@ impl Gate {
             .filter(|_| needs == Needs::Read)
             .map(|stored| stored.with(signals))
             .unwrap_or_default();
-        if let Some(callers) = self.callers.as_ref().map(Watched::current) {
-            let caller = callers.find(request.headers().get(header::AUTHORIZATION)?.as_bytes())?;
+        if let Some(callers) = &self.callers {
+            let Admission { caller, .. } =
+                self.authenticate(&callers.current(), needs, request).ok()?;
             tenants.retain(|tenant| caller.stranger(&tenant.into()).is_none());
         }
         tenants.insert(TenantId::default_tenant());
@@ -132,16 +167,6 @@ impl Gate {
             let gate = gate.clone();
             async move { gate.pass(speaks, request, next).await }
         }))
-    }
-
-    fn whoami(&self, speaks: Speaks, request: &Request) -> Response {
-        let Some(callers) = &self.callers else {
-            return axum::Json(Whoami::anybody()).into_response();
-        };
-        match authenticate(&callers.current(), request.headers()) {
-            Ok(caller) => axum::Json(Whoami::of(caller)).into_response(),
-            Err(refusal) => speaks.refuse(Needs::Caller, request, refusal),
-        }
     }
 
     async fn pass(&self, speaks: Speaks, mut request: Request, next: Next) -> Response {
@@ -163,31 +188,55 @@ impl Gate {
                 Refusal::new(StatusCode::FORBIDDEN, foreign.reason(), foreign.to_string());
             return speaks.refuse(needs, &request, refusal);
         }
-        if request.uri().path() == whoami::PATH {
-            return self.whoami(speaks, &request);
-        }
         let Some(callers) = &self.callers else {
             return next.run(request).await;
         };
-        let path = request.uri().path();
-        let tenants = match decide(&callers.current(), needs, path, request.headers()) {
-            Ok(tenants) => tenants,
+        let admitted = match needs {
+            Needs::Nothing => {
+                request.headers_mut().remove(TENANT);
+                Ok(None)
+            }
+            _ => self.admit(callers, needs, &mut request),
+        };
+        let revoked = match admitted {
+            Ok(revoked) => revoked,
             Err(refusal) => return speaks.refuse(needs, &request, refusal),
         };
 
+        // No handler needs this header. Removing it keeps it out of the logs.
+        request.headers_mut().remove(header::AUTHORIZATION);
+        match revoked {
+            Some(revoked) => read_until(revoked, request, next).await,
+            None => next.run(request).await,
+        }
+    }
+
+    /// Authorizes a request, and writes its tenants into it. For a read, returns the signal that
+    /// ends it. A change runs to its end, because half a change is worse than a late one.
+    fn admit(
+        &self,
+        callers: &Watched,
+        needs: Needs,
+        request: &mut Request,
+    ) -> Result<Option<Revoked>, Refusal> {
+        let admission = self.authenticate(&callers.current(), needs, request)?;
+        if needs == Needs::Caller {
+            request.extensions_mut().insert(admission);
+            return Ok(None);
+        }
+
+        let tenants = authorize(
+            &admission.caller,
+            needs,
+            request.uri().path(),
+            request.headers(),
+        )?;
         let headers = request.headers_mut();
         headers.remove(TENANT);
         if let Some(tenants) = tenants {
             headers.insert(TENANT, tenants);
         }
-        // A change runs to its end, because half a change is worse than a late one.
-        let revoked = (needs == Needs::Read).then(|| revocation(callers, headers.clone()));
-        // No handler needs this header. Removing it keeps it out of the logs.
-        headers.remove(header::AUTHORIZATION);
-        match revoked {
-            Some(revoked) => read_until(revoked, request, next).await,
-            None => next.run(request).await,
-        }
+        Ok((needs == Needs::Read).then(|| revocation(callers, admission, headers.clone())))
     }
 }
 
@@ -200,13 +249,23 @@ fn tenant_of_websocket(request: &Request) -> Option<HeaderValue> {
 }
 
 /// Returns a signal that completes when a request with these headers may no longer read.
-fn revocation(callers: &Watched, headers: HeaderMap) -> Revoked {
+fn revocation(callers: &Watched, admission: Admission, headers: HeaderMap) -> Revoked {
+    let Admission { proof, source, .. } = admission;
     let mut versions = callers.subscribe();
-    let refuses = move |callers: &Arc<Callers>| decide(callers, Needs::Read, "", &headers).is_err();
+    let refuses = move |callers: &Arc<Callers>| {
+        let caller = callers.find(&proof, Needs::Read);
+        caller.is_none_or(|caller| authorize(&caller, Needs::Read, "", &headers).is_err())
+    };
     let signal = async move {
-        let is_stopping = versions.wait_for(refuses).await.is_err();
-        if is_stopping {
-            std::future::pending::<()>().await;
+        let removed = async {
+            let is_stopping = versions.wait_for(refuses).await.is_err();
+            if is_stopping {
+                std::future::pending::<()>().await;
+            }
+        };
+        match source {
+            Source::Session(left) => drop(seam::timeout(left, removed).await),
+            Source::Authorization | Source::Proxy => removed.await,
         }
     };
     Revoked(signal.boxed().shared())
@@ -238,27 +297,13 @@ async fn read_until(revoked: Revoked, mut request: Request, next: Next) -> Respo
     })
 }
 
-fn json_error(status: StatusCode, message: &str) -> Response {
-    let kind = match status {
-        StatusCode::UNAUTHORIZED => "unauthorized",
-        StatusCode::FORBIDDEN => "forbidden",
-        _ => "bad_data",
-    };
-    let body = json!({ "status": "error", "errorType": kind, "error": message });
-    (status, axum::Json(body)).into_response()
-}
-
-/// Authorizes a request. Returns its tenants as a header value.
-fn decide(
-    callers: &Callers,
+/// Checks a caller's rights. Returns the request's tenants as a header value.
+fn authorize(
+    caller: &Caller,
     needs: Needs,
     path: &str,
     headers: &HeaderMap,
 ) -> Result<Option<HeaderValue>, Refusal> {
-    if needs == Needs::Nothing {
-        return Ok(None);
-    }
-    let caller = authenticate(callers, headers)?;
     let name = &caller.name;
     if let Some(right) = caller.lacks(needs) {
         let message = format!(
@@ -294,25 +339,6 @@ fn decide(
     as_header(&tenants)
 }
 
-/// Returns the caller whose credentials the request has.
-fn authenticate<'a>(callers: &'a Callers, headers: &HeaderMap) -> Result<&'a Caller, Refusal> {
-    let mut presented = headers.get_all(header::AUTHORIZATION).iter();
-    let caller = match (presented.next(), presented.next()) {
-        (Some(only), None) => callers.find(only.as_bytes()),
-        _ => None,
-    };
-    let Some(caller) = caller else {
-        let message = "Authorization has no valid credentials: send `Bearer TOKEN`, or Basic with user name and \
-                       password, of a caller in auth.file";
-        return Err(Refusal::new(
-            StatusCode::UNAUTHORIZED,
-            "credentials",
-            message,
-        ));
-    };
-    Ok(caller)
-}
-
 /// Returns the tenants that the request names.
 fn named(headers: &HeaderMap) -> Result<Option<TenantSet>, Refusal> {
     let mut values = headers.get_all(TENANT).iter();
@@ -339,53 +365,6 @@ fn as_header(tenants: &TenantSet) -> Result<Option<HeaderValue>, Refusal> {
 
 fn bad(message: String) -> Refusal {
     Refusal::new(StatusCode::BAD_REQUEST, "header", message)
-}
-
-impl Speaks {
-    fn not_served(self, request: &Request) -> Response {
-        let path = request.uri().path();
-        match self {
-            Speaks::Http => {
-                let message = format!("{} {path} is not served here\n", request.method());
-                (StatusCode::NOT_FOUND, message).into_response()
-            }
-            Speaks::Grpc => {
-                let message = bonghwa_distributor::grpc::not_served(path);
-                bonghwa_distributor::grpc::refuse(StatusCode::NOT_FOUND, &message)
-            }
-        }
-    }
-
-    fn refuse(self, needs: Needs, request: &Request, refusal: Refusal) -> Response {
-        let Refusal {
-            status,
-            reason,
-            message,
-        } = refusal;
-        if let Some(refused) = &*REFUSED {
-            refused.with_label_values(&[reason]).inc();
-        }
-        tracing::debug!(path = request.uri().path(), reason, "{message}");
-
-        let mut response = match (self, needs) {
-            (Speaks::Grpc, _) => return bonghwa_distributor::grpc::refuse(status, &message),
-            (Speaks::Http, Needs::Write) => {
-                bonghwa_distributor::http::refuse(request.headers(), status, &message)
-            }
-            (Speaks::Http, _) => json_error(status, &message),
-        };
-        if status == StatusCode::UNAUTHORIZED {
-            for scheme in [
-                "Bearer realm=\"bonghwa\"",
-                "Basic realm=\"bonghwa\", charset=\"UTF-8\"",
-            ] {
-                response
-                    .headers_mut()
-                    .append(header::WWW_AUTHENTICATE, HeaderValue::from_static(scheme));
-            }
-        }
-        response
-    }
 }
 
 #[cfg(test)]

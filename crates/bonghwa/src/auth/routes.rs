@@ -65,8 +65,12 @@ pub const ROUTES: &[(&str, Needs)] = &[
     ("/ui", Needs::Nothing),
     ("/ui/", Needs::Nothing),
     ("/ui/{*path}", Needs::Nothing),
-    // The gate answers this route itself.
     ("/api/v1/whoami", Needs::Caller),
+    ("/auth/methods", Needs::Nothing),
+    ("/auth/sign-in", Needs::Caller),
+    ("/auth/sign-out", Needs::Caller),
+    ("/auth/oidc/begin", Needs::Nothing),
+    ("/auth/oidc/callback", Needs::Nothing),
     ("/api/v1/dashboards", Needs::Alerts),
     ("/api/v1/dashboards/{uid}", Needs::Alerts),
     ("/metrics", Needs::Overview),

@@ -95,7 +95,7 @@ mod tests {
     async fn until(watched: &Watched, token: &str, known: bool) {
         let authorization = format!("Bearer {token}");
         let wait = async {
-            while watched.current().find(authorization.as_bytes()).is_some() != known {
+            while watched.current().name_of(&authorization).is_some() != known {
                 seam::sleep(LOOK).await;
             }
         };

@@ -28,17 +28,17 @@ pub struct Address {
 impl Address {
     /// Builds a GET request.
     pub fn get(&self, path: &str) -> RequestBuilder {
-        reqwest::Client::new().get(self.url(path))
+        client().get(self.url(path))
     }
 
     /// Builds a POST request.
     pub fn post(&self, path: &str) -> RequestBuilder {
-        reqwest::Client::new().post(self.url(path))
+        client().post(self.url(path))
     }
 
     /// Builds a DELETE request.
     pub fn delete(&self, path: &str) -> RequestBuilder {
-        reqwest::Client::new().delete(self.url(path))
+        client().delete(self.url(path))
     }
 
     fn url(&self, path: &str) -> String {
@@ -80,4 +80,10 @@ impl Address {
             .and_then(|v| Some(v.get("error").unwrap_or(&v).as_str()?.to_owned()));
         bail!("{status}: {}", message.unwrap_or(text).trim_end());
     }
+}
+
+/// A live tail upgrades its connection, which HTTP/2 cannot do.
+fn client() -> reqwest::Client {
+    let client = reqwest::Client::builder().http1_only();
+    client.build().unwrap_or_default()
 }

@@ -231,12 +231,7 @@ fn check(config: &Config) -> Result<(), ConfigError> {
             format!("{host:?} is no host name: leave out the scheme, the port and the path");
         return error("allowed_hosts", message);
     }
-    if config.auth.enabled && config.auth.file.as_os_str().is_empty() {
-        return error(
-            "auth.file",
-            "it is empty, and auth.enabled asks for callers: name a file that lists them".into(),
-        );
-    }
+    config.check_access()?;
     if let Err(message) = config.scraper_options() {
         return error("scrape.tenant", message);
     }
@@ -355,22 +350,6 @@ fn check_cluster(config: &Config) -> Result<(), ConfigError> {
                 config.target
             ),
         );
-    }
-    let tls = &config.tls;
-    for (key, value) in [
-        ("tls.cert", &tls.cert),
-        ("tls.key", &tls.key),
-        ("tls.ca", &tls.ca),
-    ] {
-        let any = [&tls.cert, &tls.key, &tls.ca]
-            .iter()
-            .any(|file| !file.is_empty());
-        if any && value.is_empty() {
-            return error(
-                key,
-                "it is missing: TLS between roles needs tls.cert, tls.key and tls.ca".into(),
-            );
-        }
     }
     let cluster = &config.cluster;
     if cluster.unreachable_after.0 < cluster.heartbeat.0 * 2 {

@@ -8,24 +8,29 @@ mod silent;
 mod socket;
 mod unread;
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
 use bonghwa_cluster::seam;
+use bonghwa_protocol::ServerTls;
 use bonghwa_querier::Closing;
 use futures::FutureExt;
 use http_body_util::BodyExt;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
+use tokio_util::either::Either;
 use tower::ServiceExt;
 
 use connections::{Connection, Connections};
 pub use cors::for_browsers;
 pub use silent::without_silent;
+use socket::Socket;
 
 /// How long a new connection may take to send the headers of its first request.
 const FIRST_HEAD: Duration = Duration::from_secs(10);
@@ -39,14 +44,16 @@ const CLOSING: Duration = Duration::from_secs(5);
 #[derive(Clone)]
 pub struct Listeners {
     connections: Arc<Connections>,
+    tls: Option<ServerTls>,
     stopped: watch::Receiver<bool>,
 }
 
 impl Listeners {
     /// Creates the shared state. The listeners close when `stopped` becomes true.
-    pub fn new(stopped: watch::Receiver<bool>) -> Self {
+    pub fn new(tls: Option<ServerTls>, stopped: watch::Receiver<bool>) -> Self {
         Listeners {
             connections: Arc::new(Connections::within_open_files()),
+            tls,
             stopped,
         }
     }
@@ -59,21 +66,19 @@ impl Listeners {
         router: Router,
         max_age: Option<Duration>,
     ) -> std::io::Result<seam::Task> {
-        tracing::info!(listener = name, address = %listener.local_addr()?, "listening");
+        tracing::info!(listener = name, address = %listener.local_addr()?, tls = self.tls.is_some(), "listening");
         let (shared, mut stopped) = (self.clone(), self.stopped.clone());
         let accept = async move {
             loop {
                 match listener.accept().await {
-                    Ok((stream, _)) => {
-                        let connection = shared.connections.admit().await;
-                        seam::spawn(serve(
+                    Ok((stream, peer)) => {
+                        let accepted = Accepted {
                             stream,
-                            connection,
-                            router.clone(),
-                            max_age,
-                            shared.stopped.clone(),
-                        ))
-                        .detach();
+                            peer,
+                            connection: shared.connections.admit().await,
+                        };
+                        seam::spawn(serve(accepted, router.clone(), max_age, shared.clone()))
+                            .detach();
                     }
                     Err(error) => {
                         tracing::warn!(listener = name, %error, "a connection was not accepted");
@@ -96,18 +101,49 @@ impl Listeners {
     }
 }
 
-async fn serve(
+/// A connection that has its slot.
+struct Accepted {
     stream: TcpStream,
+    peer: SocketAddr,
     connection: Arc<Connection>,
-    router: Router,
-    max_age: Option<Duration>,
-    mut stopped: watch::Receiver<bool>,
-) {
+}
+
+/// Puts TLS around a socket, if it is configured.
+async fn secure(
+    socket: Socket,
+    tls: Option<ServerTls>,
+) -> std::io::Result<impl AsyncRead + AsyncWrite + Send + Unpin> {
+    Ok(match tls {
+        Some(tls) => Either::Left(Box::new(tls.handshake(socket).await?)),
+        None => Either::Right(socket),
+    })
+}
+
+async fn serve(accepted: Accepted, router: Router, max_age: Option<Duration>, shared: Listeners) {
+    let Accepted {
+        stream,
+        peer,
+        connection,
+    } = accepted;
+    let mut stopped = shared.stopped;
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!(%error, "TCP_NODELAY");
     }
+    let secured = tokio::select! {
+        biased;
+        secured = secure(Socket(stream, connection.clone()), shared.tls) => secured,
+        () = connection.evicted.notified() => return,
+        _ = stopped.wait_for(|stop| *stop) => return,
+    };
+    let transport = match secured {
+        Ok(transport) => transport,
+        Err(error) => return tracing::debug!(%peer, %error, "a TLS handshake failed"),
+    };
+
     let stopping = stopped.clone();
     let service = service_fn(|mut request: http::Request<_>| {
+        // The gate trusts a proxy by its address.
+        request.extensions_mut().insert(peer);
         if request.headers().contains_key(http::header::UPGRADE) {
             request
                 .extensions_mut()
@@ -135,10 +171,8 @@ async fn serve(
         .http1()
         .timer(TokioTimer::new())
         .header_read_timeout(NEXT_HEAD);
-    let mut serving = std::pin::pin!(builder.serve_connection_with_upgrades(
-        TokioIo::new(socket::Socket(stream, connection.clone())),
-        service
-    ));
+    let mut serving =
+        std::pin::pin!(builder.serve_connection_with_upgrades(TokioIo::new(transport), service));
     let silent = async {
         seam::sleep(FIRST_HEAD).await;
         !connection.was_used()

@@ -1,6 +1,6 @@
 // Explore, flow 2, and silences.
 import { button, card, checkAccessibility, expect, link, loaded, open, test } from './console';
-import { api } from './stack/telemetry';
+import { api, nanos } from './stack/telemetry';
 
 const LANGUAGES = [
   {
@@ -102,4 +102,12 @@ test('SQL that has never found a row still becomes a rule', async ({ page }) => 
   await open(page, 'rules/new', { lang: 'sql', q });
   await expect(card(page, 'Tried on history')).toContainText('This shows only the present');
   await expect(card(page, 'As a rule file')).toContainText('"n" AS value');
+});
+
+test('a metric that is younger than a step is tried too', async ({ page }) => {
+  const dataPoints = [{ timeUnixNano: nanos(Date.now()), asDouble: 7 }];
+  const metrics = [{ name: 'young', gauge: { dataPoints } }];
+  await api('/v1/metrics', { resourceMetrics: [{ scopeMetrics: [{ metrics }] }] });
+  await open(page, 'rules/new', { lang: 'promql', q: 'young' });
+  await expect(page.getByText(/It would have fired once/)).toBeVisible();
 });

@@ -57,29 +57,12 @@ test('1,000 services and 10,000 series are cut, and the page says so', async ({ 
   await expect(page.getByText('Only 100 of 10,000 series are drawn')).toBeVisible();
 });
 
-test('typed text outlives a lost sign-in and a server that goes away', async ({ page }) => {
-  const callers =
-    'callers: [{ name: reader, token: secret-of-the-reader, tenants: [shop], rights: [read] }]';
-  const server = await startServer(
-    { auth: { enabled: true, file: 'callers.yaml' } },
-    { 'callers.yaml': callers },
-  );
+test('typed text outlives a reload and a server that goes away', async ({ page }) => {
+  const server = await startServer();
   const proxy = await startProxy(server.url);
-  const signIn = (token: string) => page.setExtraHTTPHeaders({ authorization: `Bearer ${token}` });
   const editor = page.getByRole('textbox', { name: 'PromQL query' });
   try {
-    await signIn('secret-of-the-reader');
     await page.goto(`${proxy.consoleUrl}#/explore`);
-    await editor.fill('vector(1)');
-    await expect(page.getByRole('banner')).toContainText('shop');
-    await expect(button(page, 'Add to a dashboard')).toHaveCount(0);
-
-    await signIn('expired');
-    await button(page, 'Run').click();
-    await expect(page.getByText('your sign-in has ended')).toBeVisible();
-    await signIn('secret-of-the-reader');
-    await expect(page.getByRole('heading', { name: '1 result' })).toBeVisible();
-
     await editor.fill('vector(2)');
     await page.reload();
     await expect(editor).toHaveText('vector(2)');

@@ -41,6 +41,7 @@ for (const look of process.env.CONSOLE_ALL_LOOKS ? LOOKS : [LOOKS[0]!, LOOKS.at(
         ['history'],
         ['rules'],
         ['silences'],
+        ['receivers'],
         ['dashboards'],
         ['dashboards/bonghwa-logs'],
         ['usage'],

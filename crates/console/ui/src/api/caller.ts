@@ -1,13 +1,16 @@
 // Who is signed in, and what they may do. The server enforces it; the console only hides actions.
 import { createStore } from '~/state/store';
-import { defaultTenant, requestJson } from './client';
+import { currentTenant, defaultTenant, requestJson } from './client';
 
 export type Permission = 'read' | 'write' | 'alerts' | 'admin';
 
 export interface Caller {
   authentication: boolean;
   caller: string | null;
+  /** Whether a cookie admits the caller, so that signing out has an effect. */
+  session: boolean;
   tenants: string[] | 'all';
+  alerts_tenants: string[] | 'all';
   permissions: Permission[];
 }
 
@@ -22,7 +25,10 @@ export async function loadCaller(): Promise<Caller> {
 
 export function may(permission: Permission): boolean {
   const known = caller.get();
-  return !known?.authentication || known.permissions.includes(permission);
+  if (!known?.authentication) return true;
+  if (permission === 'alerts' && known.alerts_tenants !== 'all')
+    return known.alerts_tenants.includes(currentTenant() || 'default');
+  return known.permissions.includes(permission);
 }
 
 /** `/ring` and `/metrics` name all tenants and nodes. */

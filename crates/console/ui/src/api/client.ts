@@ -49,6 +49,8 @@ export function serverUrl(path: string, params: Fields = {}): URL {
 
 export async function request(call: Call, path: string, options: Options = {}): Promise<Response> {
   const headers = new Headers({ accept: 'application/json', ...options.headers });
+  // With this header, a 401 does not make the browser ask for a password itself.
+  headers.set('X-Requested-With', 'XMLHttpRequest');
   if (currentTenant()) headers.set('X-Scope-OrgID', currentTenant());
   if (options.json !== undefined) headers.set('content-type', 'application/json');
   if (options.yaml !== undefined) headers.set('content-type', 'application/yaml');
@@ -64,12 +66,18 @@ export async function request(call: Call, path: string, options: Options = {}): 
       headers,
       body,
       signal: call.signal,
+      redirect: 'manual',
     });
   } catch (error) {
     throw call.signal?.aborted ? error : serverIsDown();
   }
   // A proxy answers 502 for a server that is gone.
   if (response.status === 502) throw serverIsDown();
+  // No API redirects. A proxy does, to its own sign-in.
+  if (response.type === 'opaqueredirect') {
+    connection.set('signed-out');
+    throw new ApiError(401, t('The proxy asks for a sign-in.', '프록시가 로그인을 요구합니다.'));
+  }
   if (response.status === 401) connection.set('signed-out');
   if (!response.ok) throw new ApiError(response.status, await errorText(response));
 

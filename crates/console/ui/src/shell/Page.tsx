@@ -32,6 +32,7 @@ export function Page({ path: [section, id, endpoint] }: { path: string[] }) {
       return id === 'new' ? <NewRulePage /> : <AlertsPage tab="rules" />;
     case 'history':
     case 'silences':
+    case 'receivers':
       return <AlertsPage tab={section} />;
     case 'errors':
       return <ErrorsPage />;

@@ -19,6 +19,7 @@ const SECTION_OF = new Map([
   ['rules', 'alerts'],
   ['history', 'alerts'],
   ['silences', 'alerts'],
+  ['receivers', 'alerts'],
 ]);
 
 export function sections() {

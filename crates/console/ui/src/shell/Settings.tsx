@@ -1,5 +1,6 @@
 import {
   ActionIcon,
+  Button,
   NativeSelect,
   Popover,
   TextInput,
@@ -9,6 +10,7 @@ import {
 import { IconSettings } from '@tabler/icons-react';
 import { caller } from '~/api/caller';
 import { currentTenant } from '~/api/client';
+import { signOut } from '~/api/session';
 import { Tag } from '~/components/marks';
 import { chooseLanguage, language, t, type Language } from '~/state/language';
 import { setParams } from '~/state/route';
@@ -35,7 +37,11 @@ export function Settings() {
           </ActionIcon>
         </Popover.Target>
         <Popover.Dropdown className="stack">
-          {who?.caller && <p>{t(`Signed in as ${who.caller}`, `${who.caller}(으)로 로그인함`)}</p>}
+          {who?.caller && (
+            <p className="wrap">
+              {t(`Signed in as ${who.caller}`, `${who.caller}(으)로 로그인함`)}
+            </p>
+          )}
           <NativeSelect
             size="xs"
             label="Language · 언어"
@@ -78,6 +84,11 @@ export function Settings() {
                 chooseTenant(event.currentTarget.value)
               }
             />
+          )}
+          {who?.session && (
+            <Button onClick={() => void signOut().catch(() => {})}>
+              {t('Sign out', '로그아웃')}
+            </Button>
           )}
         </Popover.Dropdown>
       </Popover>

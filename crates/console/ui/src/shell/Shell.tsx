@@ -1,9 +1,10 @@
 // The frame around every page.
 import { useQuery } from '@tanstack/react-query';
 import { Suspense, useEffect, useRef, useState } from 'react';
-import { loadCaller } from '~/api/caller';
+import { caller, loadCaller } from '~/api/caller';
+import { connection, hasStatus } from '~/api/client';
 import { Boundary } from '~/components/Boundary';
-import { Loading } from '~/components/Loaded';
+import { Failure, Loading } from '~/components/Loaded';
 import { t } from '~/state/language';
 import { route } from '~/state/route';
 import { useStore } from '~/state/store';
@@ -12,6 +13,7 @@ import { Page } from './Page';
 import { Palette } from './Palette';
 import { Rail } from './Rail';
 import { ShortcutHelp, useShortcuts } from './shortcuts';
+import { SignInDialog, SignInPage } from './SignIn';
 import { TopBar } from './TopBar';
 
 export function Shell() {
@@ -19,6 +21,8 @@ export function Shell() {
   const [dialog, setDialog] = useState<'palette' | 'help'>();
   const main = useRef<HTMLElement>(null);
   const callerQuery = useQuery({ queryKey: ['caller'], queryFn: loadCaller });
+  const isKnown = useStore(caller) !== undefined;
+  const isSignedOut = useStore(connection) === 'signed-out';
   useShortcuts(setDialog);
 
   // A new page starts at its top, also for the keyboard and for screen readers.
@@ -28,6 +32,15 @@ export function Shell() {
     main.current?.focus({ preventScroll: true });
   }, [pageKey]);
 
+  if (!isKnown && isSignedOut) return <SignInPage />;
+  if (!isKnown && hasStatus(callerQuery.error, 403))
+    return (
+      <main className="sign-in">
+        <Failure error={callerQuery.error} />
+      </main>
+    );
+
+  const isSettled = isKnown || callerQuery.isFetched;
   return (
     <div className="shell">
       <button className="skip-link plain" onClick={() => main.current?.focus()}>
@@ -37,16 +50,17 @@ export function Shell() {
         <Rail />
       </div>
       <div>
-        {callerQuery.isFetched && <TopBar onSearch={() => setDialog('palette')} />}
+        {isSettled && <TopBar onSearch={() => setDialog('palette')} />}
         <ConnectionBanner />
         <main ref={main} className="page" tabIndex={-1}>
           <Boundary key={pageKey}>
             <Suspense fallback={<Loading />}>
-              {callerQuery.isFetched ? <Page path={path} /> : <Loading />}
+              {isSettled ? <Page path={path} /> : <Loading />}
             </Suspense>
           </Boundary>
         </main>
       </div>
+      {isSignedOut && <SignInDialog />}
       {dialog === 'palette' && <Palette onClose={() => setDialog(undefined)} />}
       {dialog === 'help' && <ShortcutHelp onClose={() => setDialog(undefined)} />}
     </div>

@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 
 export const DIST = fileURLToPath(new URL('../../../dist', import.meta.url));
 
-const PREFIX = '/tools/bonghwa';
+export const PREFIX = '/tools/bonghwa';
 const TYPES: Record<string, string> = {
   '.html': 'text/html',
   '.js': 'text/javascript',
@@ -28,7 +28,7 @@ const POLICY = [
   "frame-ancestors 'none'",
 ].join('; ');
 
-export async function startProxy(serverUrl: string) {
+export async function startProxy(serverUrl: string, ownPort = 0) {
   const { hostname, port } = new URL(serverUrl);
   const proxy = createServer((incoming, outgoing) => {
     if (!incoming.url?.startsWith(`${PREFIX}/`)) return void outgoing.writeHead(404).end();
@@ -60,7 +60,7 @@ export async function startProxy(serverUrl: string) {
     upstream.on('error', () => socket.destroy());
   });
 
-  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  await once(proxy.listen(ownPort, '127.0.0.1'), 'listening');
   return {
     consoleUrl: `http://127.0.0.1:${(proxy.address() as AddressInfo).port}${PREFIX}/ui/`,
     stop: () => proxy.close().closeAllConnections(),

@@ -33,8 +33,9 @@ export async function startServer(config: object = {}, files: Record<string, str
     string,
   ];
   const url = `http://${http}`;
+  const write = (name: string, text: string) => writeFileSync(join(directory, name), text);
   for (const [name, text] of Object.entries({ ...files, 'config.yaml': JSON.stringify(config) })) {
-    writeFileSync(join(directory, name), text);
+    write(name, text);
   }
 
   const flags = {
@@ -74,5 +75,5 @@ export async function startServer(config: object = {}, files: Record<string, str
     await stop();
     throw error;
   }
-  return { url, otlpGrpc, otlpHttp, stop };
+  return { url, otlpGrpc, otlpHttp, write, stop };
 }

@@ -1,20 +1,23 @@
 import { Button } from '@mantine/core';
 import { useState } from 'react';
-import { useAnswer } from '~/api/answer';
-import { maySeeCluster } from '~/api/caller';
-import { nodeCounters } from '~/api/cluster';
 import { Card } from '~/components/Card';
-import { Note } from '~/components/Loaded';
 import { PageHead } from '~/components/PageHead';
 import { Tabs } from '~/components/Tabs';
 import { t } from '~/state/language';
 import { pageLink } from '~/state/route';
 import { AlertList, useAlerts } from './AlertList';
 import { History } from './History';
+import { DeliveryWarning, Receivers } from './Receivers';
 import { Rules } from './Rules';
 import { Silences } from './Silences';
 
-const VIEWS = { alerts: Firing, history: History, rules: Rules, silences: Silences };
+const VIEWS = {
+  alerts: Firing,
+  history: History,
+  rules: Rules,
+  silences: Silences,
+  receivers: Receivers,
+};
 
 export function AlertsPage({ tab }: { tab: keyof typeof VIEWS }) {
   const titles = {
@@ -22,6 +25,7 @@ export function AlertsPage({ tab }: { tab: keyof typeof VIEWS }) {
     history: t('History', '이력'),
     rules: t('Rules', '규칙'),
     silences: t('Silences', '알림 끄기'),
+    receivers: t('Receivers', '수신처'),
   };
   const View = VIEWS[tab];
   return (
@@ -46,7 +50,7 @@ function Firing() {
   const [limit, setLimit] = useState(100);
   return (
     <>
-      <DeliveryFailures />
+      <DeliveryWarning />
       <Card title={t('Firing alerts', '발생 중인 알림')}>
         <AlertList answer={alerts} limit={limit} />
         {(alerts.data?.value.length ?? 0) > limit && (
@@ -56,27 +60,5 @@ function Firing() {
         )}
       </Card>
     </>
-  );
-}
-
-function DeliveryFailures() {
-  const counters =
-    useAnswer(['counters'], nodeCounters, { enabled: maySeeCluster() }).data?.value ?? [];
-  const failures = counters.filter(
-    ({ name, labels, value }) =>
-      name === 'bonghwa_ruler_notifications_total' && labels.outcome !== 'sent' && value > 0,
-  );
-  if (failures.length === 0) return null;
-
-  const list = failures
-    .map(({ labels, value }) => `${labels.integration} × ${value} (${labels.outcome})`)
-    .join(', ');
-  return (
-    <Note>
-      {t(
-        `Deliveries that failed since this node started: ${list}`,
-        `이 노드가 시작된 뒤 실패한 전송: ${list}`,
-      )}
-    </Note>
   );
 }
