@@ -75,15 +75,22 @@ def lag_behind_a_large_catalog(release):
         keys = (f"{number}.{key}".ljust(300, "x") for key in range(1000))
         return {"attributes": [{"key": key, "value": {"intValue": 1}} for key in keys]}
 
-    wide = json.dumps({"resourceLogs": [{"scopeLogs": [{"logRecords": [record(n) for n in range(10)]}]}]})
-    for _ in range(24):
-        until("a write is taken", lambda: release.call("otlp:4318", "/v1/logs", wide.encode(), tenant="wide"))
+    def add_block(first):
+        records = [record(number) for number in range(first, first + 10)]
+        wide = json.dumps({"resourceLogs": [{"scopeLogs": [{"logRecords": records}]}]}).encode()
+        until("a write is taken", lambda: release.call("otlp:4318", "/v1/logs", wide, tenant="wide"))
         release.call("api:7800", "/admin/flush", b"")
+
+    for first in range(0, 240, 10):
+        add_block(first)
 
     # Meta trims its log after 5,000 commands. Then only a snapshot can bring the pod up to date.
     with ThreadPoolExecutor(4) as threads:
         list(threads.map(lambda _: release.call("api:7800", "/admin/limits/a", b"{}", method="PUT"), range(5100)))
     release.kubectl("delete", "pod", down)
+    until("the pod has caught up", release.is_rolled_out)
+    stored = release.kubectl("exec", down, "--", "grep", "RssAnon", "/proc/1/status")
+    assert int(stored.split()[1]) > 64 * 1024, f"the pod cannot hold a catalog of 64 MiB: {stored}"
 
 
 def lose_volume(pod):
