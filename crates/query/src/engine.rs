@@ -134,6 +134,19 @@ pub struct TraceAnswer {
     pub memory: AnswerMemory,
 }
 
+/// Several traces, and whether they are complete.
+#[derive(Debug)]
+pub struct TracesAnswer {
+    /// The spans of each id that was asked for, or `None` if there are none.
+    pub traces: Vec<Option<TracesData>>,
+    /// Whether spans were left out, because the traces together are too large.
+    pub is_cut: bool,
+    /// See [`SqlAnswer::missing`].
+    pub missing: Vec<String>,
+    /// The memory of the spans. Keep it until the response is written.
+    pub memory: AnswerMemory,
+}
+
 /// The partitions that the last attempt at a query had to leave out.
 #[derive(Clone, Default)]
 pub(crate) struct Missing(Arc<Mutex<Vec<String>>>);
@@ -287,35 +300,55 @@ impl Engine {
         trace_id: [u8; 16],
         time: Option<(i64, i64)>,
     ) -> BoxFuture<'_, Result<TraceAnswer, QueryError>> {
-        let tenants = tenants.clone();
+        let found = self.traces(tenants, Arc::new([trace_id]), time);
         Box::pin(async move {
-            let answer = self.ask(
-                tenants,
-                Duration::MAX,
-                move |engine, tenants, missing, lifetime| {
-                    Box::pin(async move {
-                        let views = engine
-                            .views(&tenants, &[Signal::Traces].into(), &lifetime)
-                            .await?;
-                        missing.note(&views);
-                        let rows =
-                            trace::rows(&engine.parts(&views, Signal::Traces), trace_id, time)
-                                .await?;
-                        trace::collect(rows, trace_id, engine.limits.memory_bytes, &lifetime).await
-                    })
-                },
-            );
-            let answer = answer.await?;
-            let memory = answer.memory.clone();
-            let ((trace, is_cut), missing) = answer.into_parts();
-            if trace.is_none() && !missing.is_empty() {
-                let missing = missing.join(", ");
+            let mut found = found.await?;
+            let trace = found.traces.pop().flatten();
+            if trace.is_none() && !found.missing.is_empty() {
+                let missing = found.missing.join(", ");
                 return Err(QueryError::Unavailable(format!(
                     "no span of the trace was found, but the leaders of {missing} cannot be reached: try again"
                 )));
             }
             Ok(TraceAnswer {
                 trace,
+                is_cut: found.is_cut,
+                missing: found.missing,
+                memory: found.memory,
+            })
+        })
+    }
+
+    /// Returns all reachable spans of several traces, which one scan reads.
+    pub fn traces(
+        self: &Arc<Self>,
+        tenants: &TenantSet,
+        trace_ids: Arc<[[u8; 16]]>,
+        time: Option<(i64, i64)>,
+    ) -> BoxFuture<'_, Result<TracesAnswer, QueryError>> {
+        let tenants = tenants.clone();
+        Box::pin(async move {
+            let answer = self.ask(
+                tenants,
+                Duration::MAX,
+                move |engine, tenants, missing, lifetime| {
+                    let ids = trace_ids.clone();
+                    Box::pin(async move {
+                        let views = engine
+                            .views(&tenants, &[Signal::Traces].into(), &lifetime)
+                            .await?;
+                        missing.note(&views);
+                        let parts = engine.parts(&views, Signal::Traces);
+                        let rows = trace::rows(&parts, &ids, time).await?;
+                        trace::collect(rows, &ids, engine.limits.memory_bytes, &lifetime).await
+                    })
+                },
+            );
+            let answer = answer.await?;
+            let memory = answer.memory.clone();
+            let ((traces, is_cut), missing) = answer.into_parts();
+            Ok(TracesAnswer {
+                traces,
                 is_cut,
                 missing,
                 memory,

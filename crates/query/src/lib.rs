@@ -30,7 +30,7 @@ mod tests;
 pub use admission::answer::MetricsAnswer;
 pub use admission::delivery::AnswerMemory;
 pub use distributed::{Peers, WorkerDoor};
-pub use engine::{Engine, EngineOptions, SeriesLimits, SqlAnswer, TraceAnswer};
+pub use engine::{Engine, EngineOptions, SeriesLimits, SqlAnswer, TraceAnswer, TracesAnswer};
 pub use error::{QueryError, printable};
 pub use loki::counts::{Count, CountBy, CountsQuery, LineCounts, Listed};
 pub use loki::lines::{Direction, LinesQuery};

@@ -1,4 +1,4 @@
-//! Looks up a trace by its id, and rebuilds the OTLP structure of its spans.
+//! Looks up traces by their ids, and rebuilds the OTLP structure of their spans.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -32,14 +32,14 @@ const CONCURRENT_READS: usize = 8;
 
 type Rows = BoxStream<'static, Result<RecordBatch, QueryError>>;
 
-/// Returns a trace's rows, and possibly others. The hint is in Unix nanoseconds, both inclusive.
+/// Returns the traces' rows, and possibly others. The hint is in Unix nanoseconds, both inclusive.
 pub(crate) async fn rows(
     parts: &[Part],
-    trace_id: [u8; 16],
+    trace_ids: &[[u8; 16]],
     hint: Option<(i64, i64)>,
 ) -> Result<Rows, QueryError> {
     let mut predicate = Predicate {
-        trace_ids: Some(vec![trace_id]),
+        trace_ids: Some(trace_ids.to_vec()),
         ..Default::default()
     };
     if let Some((start, end)) = hint {
@@ -81,36 +81,53 @@ fn hex(id: &[u8]) -> String {
     id.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Builds the trace from the scanned rows, unless the query is canceled. The trace is `None` if
-/// there are no spans. Also returns whether the trace was cut to fit into memory.
+/// Builds the traces from the scanned rows, in the order of their ids, unless the query is
+/// canceled. A trace without spans is `None`. Also returns whether spans were left out to fit into
+/// memory.
 pub(crate) async fn collect(
     mut rows: Rows,
-    trace_id: [u8; 16],
+    trace_ids: &[[u8; 16]],
     memory_bytes: usize,
     lifetime: &Lifetime,
-) -> Result<(Option<TracesData>, bool), QueryError> {
-    let mut trace = Trace {
-        id: hex(&trace_id),
-        ..Default::default()
-    };
+) -> Result<(Vec<Option<TracesData>>, bool), QueryError> {
+    let mut traces: HashMap<String, Trace> =
+        HashMap::from_iter(trace_ids.iter().map(|id| (hex(id), Trace::default())));
     let mut bytes = 0;
+    let mut is_cut = false;
     while let Some(batch) = rows.try_next().await? {
         if bytes > memory_bytes {
-            return Ok((trace.finish(), true));
+            is_cut = true;
+            break;
         }
-        let more = trace.add(&batch)?;
+        let more = add_rows(&mut traces, &batch)?;
         bytes += more;
         lifetime.memory.hold(more as u64)?;
         lifetime.check()?;
         // All batches may be ready at once, so yield to other tasks between them.
         tokio::task::yield_now().await;
     }
-    Ok((trace.finish(), false))
+
+    let finished = trace_ids.iter().map(|id| traces.remove(&hex(id))?.finish());
+    Ok((finished.collect(), is_cut))
+}
+
+/// Adds rows to their traces, and returns their approximate size in bytes.
+fn add_rows(traces: &mut HashMap<String, Trace>, batch: &RecordBatch) -> Result<usize, QueryError> {
+    let columns = Columns { batch };
+    let ids = columns.text("trace_id")?;
+    let mut bytes = 0;
+    for row in 0..batch.num_rows() {
+        if let Some(trace) = traces.get_mut(ids.value(row)) {
+            let (span, size) = columns.span(row)?;
+            bytes += size;
+            trace.place(&columns, row)?.spans.push(span);
+        }
+    }
+    Ok(bytes)
 }
 
 #[derive(Default)]
 struct Trace {
-    id: String,
     /// The index of each resource in `out`.
     resources: HashMap<Source, usize>,
     /// The index of each scope within its resource, keyed by resource index and scope.
@@ -124,21 +141,6 @@ type Source = (String, String, u32);
 type ScopeSource = (String, String, String, String, u32);
 
 impl Trace {
-    /// Adds the rows of this trace, and returns their approximate size in bytes.
-    fn add(&mut self, batch: &RecordBatch) -> Result<usize, QueryError> {
-        let columns = Columns { batch };
-        let ids = columns.text("trace_id")?;
-        let mut bytes = 0;
-        for row in 0..batch.num_rows() {
-            if ids.value(row) == self.id {
-                let (span, size) = columns.span(row)?;
-                bytes += size;
-                self.place(&columns, row)?.spans.push(span);
-            }
-        }
-        Ok(bytes)
-    }
-
     /// Returns the group of spans of a row's resource and scope.
     fn place(&mut self, columns: &Columns<'_>, row: usize) -> Result<&mut ScopeSpans, QueryError> {
         let out = &mut self.out;

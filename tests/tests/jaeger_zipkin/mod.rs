@@ -4,6 +4,7 @@
 mod bad_input;
 mod fields;
 mod overrides;
+mod search;
 
 use anyhow::Result;
 use bonghwa_testkit::{Server, grpc};

@@ -9,7 +9,7 @@ use axum::Router;
 use axum::extract::Path;
 use axum::routing::get;
 use bonghwa_model::spans::SPAN_KINDS;
-use bonghwa_query::{Scanned, TagQuery, TraceOrder, TraceSearch};
+use bonghwa_query::{FoundTrace, QueryError, Scanned, TagQuery, TraceOrder, TraceSearch};
 use bonghwa_timeseries::{Params, Value, quote};
 use bonghwa_traceql::{Field, Query};
 use serde_json::{Value as Json, json};
@@ -24,6 +24,8 @@ const LOOKBACK: i64 = 48 * HOUR;
 const MAX_NAMES: usize = 5_000;
 /// Several queries make the answer of a search, so the memory limit of one query does not cover it.
 const MAX_BYTES: usize = 64 << 20;
+/// The number of found traces that one scan loads.
+const TOGETHER: usize = 200;
 
 pub(crate) fn routes() -> Router<Querier> {
     Router::new()
@@ -114,37 +116,53 @@ async fn search(mut call: Call) -> Result {
         limit,
         spans_per_set: 0,
     };
-    let (found, mut traces, mut bytes) = (
-        call.querier
-            .engine
-            .search_traces(&call.tenants, search)
-            .await?,
-        Vec::new(),
-        0,
-    );
-    for found in call.noted(Scanned::default(), found).traces {
-        let time = (found.start, found.start.saturating_add(found.duration));
-        let whole = call
-            .querier
-            .engine
-            .trace(&call.tenants, found.id.to_be_bytes(), Some(time))
+    let engine = &call.querier.engine;
+    let found = engine.search_traces(&call.tenants, search).await?;
+    let found = call.noted(Scanned::default(), found).traces;
+    answer(&call, &whole_traces(&call, &found).await?)
+}
+
+/// Loads traces with few scans, and returns each as JSON.
+async fn whole_traces(call: &Call, found: &[FoundTrace]) -> Result<Vec<String>> {
+    let mut texts = Vec::new();
+    let mut bytes = 0;
+    let mut waiting = Vec::from_iter(found.chunks(TOGETHER).rev());
+    while let Some(group) = waiting.pop() {
+        let ids = group.iter().map(|trace| trace.id.to_be_bytes()).collect();
+        let start = group.iter().map(|trace| trace.start).min();
+        let ends = group.iter().map(|t| t.start.saturating_add(t.duration));
+        let engine = &call.querier.engine;
+        let whole = engine
+            .traces(&call.tenants, ids, start.zip(ends.max()))
             .await?;
-        let Some(trace) = whole.trace else {
+        // A huge trace must not cut the others short.
+        if whole.is_cut && group.len() > 1 {
+            let (first, second) = group.split_at(group.len() / 2);
+            waiting.extend([second, first]);
             continue;
-        };
-        whole.memory.reserve(traces::json_bytes(&trace))?;
-        let text = written(usize::MAX, move || model::trace(&trace, whole.is_cut)).await?;
-        call.reserve(2 * text.len())?;
-        bytes += text.len();
-        if bytes > MAX_BYTES {
-            return Err(wrong(
-                "limit",
-                "the traces have more than 64 MiB: ask for fewer",
-            ));
         }
-        traces.push(text);
+        if !whole.missing.is_empty() && whole.traces.iter().any(Option::is_none) {
+            let missing = whole.missing.join(", ");
+            let message = format!("the leaders of {missing} cannot be reached: try again");
+            return Err(QueryError::Unavailable(message).into());
+        }
+
+        let largest = whole.traces.iter().flatten().map(traces::json_bytes).max();
+        whole.memory.reserve(largest.unwrap_or(0))?;
+        for trace in whole.traces.into_iter().flatten() {
+            let text = written(usize::MAX, move || model::trace(&trace, whole.is_cut)).await?;
+            call.reserve(2 * text.len())?;
+            bytes += text.len();
+            if bytes > MAX_BYTES {
+                return Err(wrong(
+                    "limit",
+                    "the traces have more than 64 MiB: ask for fewer",
+                ));
+            }
+            texts.push(text);
+        }
     }
-    answer(&call, &traces)
+    Ok(texts)
 }
 
 /// Translates the parameters of a search to conditions that one span must meet.

@@ -190,7 +190,7 @@ async fn building_a_trace_has_a_time_limit() {
         let rows = Box::pin(stream::iter([Ok(RecordBatch::new_empty(schema.clone()))]));
         let built = trace::collect(
             rows,
-            [7; 16],
+            &[[7; 16]],
             usize::MAX,
             &Lifetime::new(timeout, &Pool::new(1 << 30)),
         )
