@@ -1,23 +1,34 @@
 import { Button, NativeSelect, Textarea, TextInput } from '@mantine/core';
-import { useState } from 'react';
 import { createSilence } from '~/api/alerts';
 import { useChange } from '~/api/answer';
 import { caller } from '~/api/caller';
 import type { Labels } from '~/api/series';
 import { Failure } from '~/components/Loaded';
 import { Dialog } from '~/components/overlays';
+import { useDraft } from '~/state/draft';
 import { t } from '~/state/language';
 import { HOUR } from '~/state/range';
 import { parseMatchers, printMatcher } from './matchers';
 
+interface Form {
+  matchers: string;
+  hours: string;
+  comment: string;
+}
+
 export function SilenceDialog({ labels, onClose }: { labels: Labels; onClose: () => void }) {
-  const [matchers, setMatchers] = useState(
-    Object.entries(labels)
-      .map(([name, value]) => printMatcher({ name, value, isRegex: false }))
-      .join('\n'),
-  );
-  const [hours, setHours] = useState('1');
-  const [comment, setComment] = useState('');
+  const given = Object.entries(labels)
+    .map(([name, value]) => printMatcher({ name, value, isRegex: false }))
+    .join('\n');
+  const [draft, setDraft] = useDraft<Form>(`silence:${given}`);
+  const form = draft ?? { matchers: given, hours: '1', comment: '' };
+  const { matchers, hours, comment } = form;
+  const change = (changes: Partial<Form>) => setDraft({ ...form, ...changes });
+
+  function close() {
+    setDraft(undefined);
+    onClose();
+  }
 
   const create = useChange(
     async () =>
@@ -38,7 +49,7 @@ export function SilenceDialog({ labels, onClose }: { labels: Labels; onClose: ()
     { value: '168', label: t('1 week', '1주') },
   ];
   return (
-    <Dialog title={t('Silence alerts', '알림 끄기')} onClose={onClose}>
+    <Dialog title={t('Silence alerts', '알림 끄기')} onClose={close}>
       <Textarea
         label={t('Alerts with these labels', '다음 레이블을 가진 알림')}
         description={t(
@@ -49,24 +60,24 @@ export function SilenceDialog({ labels, onClose }: { labels: Labels; onClose: ()
         rows={6}
         classNames={{ input: 'mono' }}
         value={matchers}
-        onChange={(event) => setMatchers(event.currentTarget.value)}
+        onChange={(event) => change({ matchers: event.currentTarget.value })}
       />
       <NativeSelect
         label={t('For', '기간')}
         data={durations}
         value={hours}
-        onChange={(event) => setHours(event.currentTarget.value)}
+        onChange={(event) => change({ hours: event.currentTarget.value })}
       />
       <TextInput
         label={t('Reason', '이유')}
         value={comment}
-        onChange={(event) => setComment(event.currentTarget.value)}
+        onChange={(event) => change({ comment: event.currentTarget.value })}
       />
       <Failure error={create.error} />
       <Button
         variant="filled"
         loading={create.isPending}
-        onClick={() => create.mutate(undefined, { onSuccess: onClose })}
+        onClick={() => create.mutate(undefined, { onSuccess: close })}
       >
         {t('Start the silence', '알림 끄기 시작')}
       </Button>
