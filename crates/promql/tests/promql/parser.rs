@@ -358,6 +358,7 @@ fn selectors_parse_alone() {
 }
 
 #[test]
+#[ignore = "tier slow"]
 fn depth_is_bounded() {
     // The documented stack size is enough for every operation on any query.
     std::thread::Builder::new()

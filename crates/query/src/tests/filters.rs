@@ -70,6 +70,7 @@ fn many() -> Batch {
 }
 
 #[tokio::test]
+#[ignore = "tier slow"]
 async fn filters_leave_out_nothing() {
     let queries = [
         r#"many{pod="pod-12345"}"#,

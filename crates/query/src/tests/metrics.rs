@@ -442,6 +442,7 @@ async fn points(
 }
 
 #[tokio::test]
+#[ignore = "tier slow"]
 async fn samples_that_no_step_looks_at_are_no_load() {
     let limits = SeriesLimits {
         samples: 2500,

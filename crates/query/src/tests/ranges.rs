@@ -171,6 +171,7 @@ const QUERIES: [&str; 22] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier slow"]
 async fn two_queriers_evaluate_as_one() {
     let queriers = Queriers::with_ranges(options()).await;
     let tenant = TenantSet::default();
