@@ -237,7 +237,8 @@ impl Config {
                 "it is empty, and auth.enabled asks for callers: name a file that lists them";
             return Err(wrong("auth.file", message));
         }
-        if !auth.enabled && !(auth.oidc.issuer.is_empty() && auth.proxy.addresses.is_empty()) {
+        let has_sign_on = !auth.oidc.issuer.is_empty() || !auth.proxy.addresses.is_empty();
+        if has_sign_on && !auth.enabled {
             let message = "it is false, so auth.oidc and auth.proxy would guard nothing: set it \
                            to true, and list the users or groups in auth.file";
             return Err(wrong("auth.enabled", message));
