@@ -78,7 +78,7 @@ impl Cookies {
             .http_only(true)
             .same_site(SameSite::Lax)
             .secure(is_secure)
-            .max_age(cookie::time::Duration::milliseconds(lifetime_ms));
+            .max_age(time::Duration::milliseconds(lifetime_ms));
 
         let mut jar = CookieJar::new();
         jar.private_mut(&self.sealing_key().await?).add(cookie);
