@@ -69,7 +69,7 @@ tls:
   serverName: ""
 
 # More keys of bonghwa.yaml, by section: `bonghwa config show` lists them. Keys that the chart
-# itself sets (addresses, object store, TLS, auth) are values of their own.
+# itself sets (addresses, object store, TLS, the file of callers) are values of their own.
 config: {}
 #   ingester: { flush_age: 5m, head_bytes: 1GiB }
 #   limits: { named: { shuffle_shard: 3 }, overrides: { shop: { logs_rate: 10e6 } } }

@@ -6,9 +6,6 @@
 {{- if and .Values.tls.enabled (not .Values.tls.existingSecret) -}}
 {{- fail "tls.enabled is true and tls.existingSecret is empty: name a secret with the certificate, its key and the CA" -}}
 {{- end -}}
-{{- if .Values.config.public_tls -}}
-{{- fail "config.public_tls is set, but the probes and hooks speak plain HTTP: end TLS at the ingress, with ingress.tls" -}}
-{{- end -}}
 {{- if and .Values.ingress.enabled (not .Values.ingress.hosts) -}}
 {{- fail "ingress.enabled is true and ingress.hosts is empty: name the hosts to serve" -}}
 {{- end -}}

@@ -237,7 +237,7 @@ fn ingesters_know_their_zone() -> Result<()> {
 
 /// Keys that are not compared with the schema of `config`. The chart sets most of them itself, or
 /// forbids them. For example, a pod must not drain at every stop.
-const CHARTS_OWN: [&str; 24] = [
+const CHARTS_OWN: [&str; 27] = [
     "read_only",
     "target",
     "node_name",
@@ -255,7 +255,10 @@ const CHARTS_OWN: [&str; 24] = [
     "object_store",
     "s3",
     "tls",
-    "auth",
+    "public_tls",
+    "auth.enabled",
+    "auth.file",
+    "auth.oidc.client_secret",
     "scrape.config",
     "ruler.rules",
     "ruler.alertmanager_config",
