@@ -1,5 +1,5 @@
 //! Tests TLS between the processes of a cluster. Every connection needs a certificate from the
-//! cluster's certificate authority. A rejected node must report the reason.
+//! cluster's certificate authority. The node that refuses a certificate reports the reason.
 
 use std::path::Path;
 
@@ -105,24 +105,29 @@ async fn callers_without_a_certificate_of_the_authority_are_refused() -> Result<
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_of_another_authority_cannot_join_and_says_why() -> Result<()> {
     let guarded = Guarded::start().await?;
-    for (name, files, says) in [
+    for (name, files, finds_the_fault) in [
         // This node does not trust the cluster's certificates.
         (
             "distrusting",
             guarded.own.issue(guarded.dir(), &guarded.other)?,
-            "UnknownIssuer",
+            true,
         ),
         // The cluster does not trust this node's certificate.
         (
             "distrusted",
             guarded.other.issue(guarded.dir(), &guarded.own)?,
-            "received fatal alert",
+            false,
         ),
     ] {
         let mut node = Node::start(name, "querier", &guarded.nodes.joining(&files.flags()))?;
-        // A single connection may report only a broken pipe. So accept the reason from either task
-        // that logs it: the one that waits for meta, or the one that watches meta.
-        node.says(&["meta", says]).await?;
+        node.says(&["waiting for a leader of meta"]).await?;
+        // The side that refuses a certificate names the reason. The other may see only a broken
+        // pipe, because TLS 1.3 lets a client write before the server has checked it.
+        let refusing = match finds_the_fault {
+            true => &node,
+            false => &guarded.nodes.meta,
+        };
+        refusing.says(&["UnknownIssuer"]).await?;
         let ready = node.http().get(node.url("/ready")).send().await?.status();
         ensure!(
             ready == StatusCode::SERVICE_UNAVAILABLE,
